@@ -3,14 +3,19 @@
 `agents.replicated` has the record and the rules. This package has the facts about the server. Three shape it:
 
 - A commit waits for the first confirmation, and each standby decides whether it sends any. See `confirming`.
-- A standby confirms what is in its relay log, and discards that log when its threads restart. See `standby`.
+- A standby confirms what is in its relay log, and discards that log when its threads restart. See `relay`.
 - A GTID names no history. So each start gets a new `server_id`, which then plays the part of a timeline. See `gtids`.
 
 | module | job |
 |---|---|
 | `gtids`, `facts`, `confirming` | positions, notes and reports, and who confirms commits (sans-I/O) |
+| `receipts`, `settings`, `tls` | which standbys keep up, the conditions of the promise, and encryption (sans-I/O) |
 | `agent`, `parameters` | the agent's class |
 | `keeper`, `instance`, `primary`, `standby` | the round that carries the rules out, and its work in each role |
+| `promotion`, `events` | a promotion, and the scheduled events after it |
+| `relay`, `backlog` | the relay log through a restart, and its replay |
+| `watch`, `probe`, `disks`, `errand` | whether the primary takes writes |
+| `entrance` | a connection for a standby when all are in use |
 | `copying`, `channel` | a new copy, and its way through the network |
 | `folder`, `options`, `server`, `session` | the data, their configuration, the server, and SQL |
 """

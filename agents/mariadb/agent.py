@@ -30,8 +30,7 @@ class MariaDB(Parameters, Actions):
     def _check_node(self) -> None:
         from agents.mariadb.options import Options
 
-        if problems := list(Options(self.config, self.bindir).problems(self.datadir)):
-            raise NotInstalled(f"MariaDB cannot run here: {'; '.join(problems)}")
+        Options(self.config, self.bindir).check(self.datadir)
 
     def _check_data(self) -> None:
         if not self._server().folder.has_database():

@@ -31,6 +31,25 @@ class Life(NamedTuple):
     """The database has tables without transactions."""
     damaged: bool = False
     """It has crashed with such tables, so they may not match its binary log."""
+    relay: str = ""
+    """Identifies the newest file of a relay log that has all that the copy has confirmed and not applied."""
+    boot: str = ""
+    """The run of the machine in which that log was written, or `relay.FLUSHED`."""
+    relayed: str | None = None
+    """The position at the end of a relay log that the keeper has read for a replay."""
+    inherited: str | None = None
+    """The `gtid_slave_pos` at its promotion. No standby can receive what a client adds to that, as a dump does."""
+    unlogged: bool = False
+    """As a primary it has left transactions out of its binary log."""
+    events: tuple[str, ...] = ()
+    """What the last primary has told about its scheduled events (`events`)."""
+    events_due: bool = False
+    """It was promoted, and has yet to adopt that."""
+    limits: tuple[int, ...] = ()
+    """The site's `max_connections`, and the value to which the keeper has raised it."""
+
+    def without_relay_log(self) -> Life:
+        return self._replace(threads=(), relay="", relayed=None)
 
     def with_term(self, server_id: int) -> Life:
         return self._replace(terms=(*(each for each in self.terms if each != server_id), server_id)[-MAX_TERMS:])
@@ -51,6 +70,10 @@ class Pulse(NamedTuple):
     question: str = ""
     """It may have forgotten transactions, and asks for a position that is younger than this word."""
     wants_copy: bool = False
+    aim: int | None = None
+    """The position that the primary had told before `received` was read."""
+    refused: bool = False
+    """The primary has no connection for it."""
 
     # of a primary
     history: str = ""
@@ -64,6 +87,9 @@ class Pulse(NamedTuple):
     """The questions that are older than the position in this report."""
     fragile: bool = False
     offers_copy: bool = False
+    has_tls: bool | None = None
+    events: tuple[str, ...] | None = None
+    """See `events`. A primary goes on telling it after its demotion."""
 
     def invites(self, node: str) -> bool:
         return self.starving or node in self.invited

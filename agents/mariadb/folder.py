@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 from pathlib import Path
 from typing import Final
 
@@ -14,7 +13,6 @@ from agents.mariadb.options import Options
 from agents.mariadb.parameters import Parameters
 from agents.replicated.files import Notebook, entries, read, write
 
-FULL_BYTES: Final = 1 << 20
 _OF_THE_SYSTEM: Final = frozenset(("mysql", "performance_schema", "sys", "lost+found"))
 
 
@@ -46,8 +44,10 @@ class Folder(Notebook):
     def content(self) -> list[Path]:
         return [each for each in entries(self.path) if each.name != "lost+found"]
 
-    def is_full(self) -> bool:
-        return shutil.disk_usage(self.path).free < FULL_BYTES
+    def needs_relay_log(self) -> bool:
+        """Return whether the relay log may have transactions that this copy has confirmed, and not applied."""
+        past = self.notes.past
+        return bool(self.life.terms) and self.life.sealed is None and not (past.led or past.restoring)
 
     def is_replaced(self) -> bool:
         """Return whether these are not the data that the agent has last started. No backup tool copies the stamp."""

@@ -6,15 +6,15 @@ import time
 from collections.abc import Mapping
 from typing import Final
 
-from agents.mariadb import facts, gtids
+from agents.mariadb import facts, gtids, settings
 from agents.mariadb.copying import Copying
 from agents.mariadb.facts import Life, Pulse
 from agents.mariadb.folder import position_of
-from agents.mariadb.server import DURABLE, Server
+from agents.mariadb.server import Server
 from agents.mariadb.session import Seen, SqlError
 from agents.mariadb.standby import Standby
 from agents.replicated import rules
-from agents.replicated.facts import Copy, Hold, Past, Stage
+from agents.replicated.facts import Copy, Hold, Past, Stage, Surplus
 from agents.replicated.rules import Knowledge
 from agents.sdk import AgentFailure
 
@@ -25,12 +25,16 @@ REST_S: Final = 10.0
 
 
 class Instance:
-    """The results of the last look are `seen` (None without an answer), `copy` and `failure` (empty if none)."""
+    """The results of the last look are `seen` (None without an answer), `copy` and `failure` (empty if none).
+
+    `lowered`: the settings of the server that break the promise. `no_room`: why the server is not started yet.
+    """
 
     def __init__(self, server: Server) -> None:
         self.seen: Seen | None = None
         self.copy = Copy()
-        self.failure = ""
+        self.failure = self.no_room = ""
+        self.lowered: dict[str, str] = {}
         self.standby = Standby(server)
         self.copying = Copying(server)
         self.wants_copy = False
@@ -39,7 +43,9 @@ class Instance:
         self._me = server.given.node
         self._should_run = bool(server.processes())
         self._has_answered = self.is_promoted = self._should_run and server.folder.life.promoted
-        self._demoted = self._rewinding = self._shuns_rewind = self._diverged = False
+        self._demoted = self._rewinding = self._shuns_rewind = self._logs_all = False
+        self._surplus = Surplus.UNKNOWN
+        self._refusal = ""
         self._starting_until_s = time.monotonic() + START_S
         self._resting_until_s = time.monotonic() + REST_S
         self._new_database = str(time.time_ns())
@@ -62,12 +68,13 @@ class Instance:
 
     def _forget_server(self) -> None:
         self.seen, self.failure, self.standby, self._starting_until_s = None, "", Standby(self._server), 0
-        self.is_promoted = self._should_run = self._has_answered = self._demoted = self._diverged = False
+        self.is_promoted = self._should_run = self._has_answered = self._demoted = self._logs_all = False
+        self._surplus = Surplus.UNKNOWN
 
     # --- looking
 
     def look(self) -> None:
-        self.seen, self.failure = None, ""
+        self.seen, self.failure, self.lowered = None, self._refusal, {}
         self.copying.advance()
         try:
             if self._should_run:
@@ -103,6 +110,8 @@ class Instance:
                 seen = server.look()
             note.rename(note.with_suffix(".used"))
         self._has_answered, self._starting_until_s = True, 0
+        self.lowered = settings.lowered(seen.values)
+        server.disks.look(seen.values["log_bin_basename"], seen.values["tmpdir"], writing=self.is_promoted)
         if not self.is_promoted:
             self._examine_standby(seen)
         return seen
@@ -119,45 +128,58 @@ class Instance:
         writers = {each.server for each in seen.state if each.server == life.server_id}
         if life.sealed is not None and seen.applied > life.sealed:
             writers |= {each.server for each in seen.position}
+        if folder.needs_relay_log():  # A replicated transaction is in both positions.
+            logged, replicated = (gtids.parse(seen.values[name]) for name in ("gtid_binlog_pos", "gtid_slave_pos"))
+            writers |= {each.server for each in logged if each not in replicated}
         if writers.difference(life.terms):
             folder.note_past(folder.notes.past._replace(outside=True))
         self.standby.see(seen)
+        if not (self._logs_all or self._server.disks.vital):  # With a full disk, the question would hang.
+            if filters := settings.log_filters(self._server.session.query("SHOW MASTER STATUS")):
+                raise AgentFailure(f"MariaDB runs with {settings.text_of(filters)}, which prevents a complete copy")
+            self._logs_all = True
 
     def judge(self, known: Knowledge, lead: Pulse, *, unwanted: bool) -> None:
         """Describe the copy for the rules. `lead`: of the primary that serves. `unwanted`: by the operator."""
         folder, life, seen, standby, record = self._folder, self._folder.life, self.seen, self.standby, known.record
         database = (record.database if record else self._new_database) if folder.has_database() else ""
         led = record is not None and record.primary == self._me
-        whole = bool(life.threads and seen) or (life.sealed is not None and (not seen or seen.applied >= life.sealed))
-        copy = Copy(database, unwanted=unwanted or life.damaged, forgetful=not (led or whole))
+        sealed = life.sealed is not None and (not seen or seen.applied >= life.sealed)
+        whole = sealed or bool(life.threads and seen) or bool(life.relay)
+        copy = Copy(database, unwanted=unwanted or life.damaged, forgetful=not (led or whole), surplus=Surplus.UNKNOWN)
         if seen is None:
             if self._demoted and life.sealed is not None:
                 copy = copy._replace(position=facts.position(life.sealed), received=life.sealed, drained=True)
             self.copy = copy
             return
-        if lead.server_id and not led and not (standby.source == lead.server_id and standby.streaming):
+        if lead.server_id and standby.source == lead.server_id and standby.streaming:
+            self._surplus = Surplus.NONE
+        elif lead.server_id and not led:
             # Before the adoption, nothing has stopped the replication behind a stray write.
             earlier = () if folder.notes.era else seen.state
             extra = gtids.beyond(seen.position, earlier, gtids.parse(lead.history), lead.server_id)
-            self._diverged = bool(extra)
+            # A recovery has taken back what it could. A client may have been told of the rest, as after KILL QUERY.
+            self._surplus = Surplus.COMMITTED if extra else Surplus.NONE
             if any(each.server not in life.terms for each in extra):
                 folder.note_past(folder.notes.past._replace(doubtful=True))
-        drained = seen.applied == seen.received
+        drained = not standby.has_backlog(seen)
+        stalled = not seen.applies and seen.replica.get("Last_SQL_Errno", "0") != "0"
         self.copy = copy._replace(
-            position=facts.position(seen.applied),
+            position=facts.position(seen.applied) if standby.knows_end(seen) else None,
             received=seen.received,
             streaming=standby.streaming,
-            stalled=not seen.applies,
+            stalled=stalled,
             # Machines from one image have equal GTIDs for different transactions.
             independent=not seen.values["gtid_slave_pos"],
-            hold=Hold.NO_WAL if drained or not seen.applies else Hold.NONE,
+            hold=Hold.NO_WAL if drained or stalled else Hold.NONE,
             unreplayed=not drained,
             drained=drained,
             lagging=standby.lagging,
             spoilt=standby.spoilt,
             forgetful=copy.forgetful or (standby.spoilt and not led),
-            full=folder.is_full(),
-            unwanted=copy.unwanted or self._diverged or standby.stranded,
+            full=bool(self._server.disks.vital),
+            unwanted=copy.unwanted or self._surplus is Surplus.COMMITTED or standby.stranded,
+            surplus=self._surplus,
         )
 
     def unacceptable(self, known: Knowledge, *, chosen: bool) -> str:
@@ -171,19 +193,24 @@ class Instance:
 
     # --- acting
 
-    def keep_settings(self, seen: Seen) -> None:
-        """Set back what a person has changed."""
-        wrong = {name: value for name, value in DURABLE.items() if seen.values[name] != value}
+    def keep_settings(self, seen: Seen, *, maintenance: bool = False) -> None:
+        """Set back what a person has changed. In maintenance: only what makes a standby a second writer."""
+        wrong = {} if maintenance else {name: settings.DURABLE[name] for name in self.lowered}
         if not self.is_promoted and not seen.is_on("read_only"):
             wrong["read_only"] = "1"
             self._server.session.end_clients()
-        if not self.is_promoted and seen.is_on("Rpl_semi_sync_master_status"):
+        if not self.is_promoted and seen.values["event_scheduler"] == "ON":
+            wrong["event_scheduler"] = "OFF"
+        if not (self.is_promoted or maintenance) and seen.is_on("Rpl_semi_sync_master_status"):
             wrong["rpl_semi_sync_master_enabled"] = "0"
         if wrong:
             self._server.log(f"setting {', '.join(wrong)} back")
             self._server.set(**wrong)
+            self.lowered = {name: value for name, value in self.lowered.items() if name not in wrong}
 
-    def follow(self, known: Knowledge, lead: Pulse, addresses: Mapping[str, str], *, chosen: bool) -> None:
+    def follow(
+        self, known: Knowledge, lead: Pulse, addresses: Mapping[str, str], *, chosen: bool, maintenance: bool = False
+    ) -> None:
         """Do one round as a standby."""
         record, folder = known.record, self._folder
         if self.copying.doing:
@@ -197,21 +224,28 @@ class Instance:
                 self.start(known)
             if runnable:
                 return
+        self.standby.hear(lead, known.source.position.lsn if known.source else None)
+        if self.seen and (repair or known.source is None) and not maintenance:
+            self.standby.apply(self.seen)
         if record is None or known.source is None or record.primary == self._me or (self._should_run and not self.seen):
             return
         if record.primary not in addresses:
             raise AgentFailure(f"the address of {record.primary} is unknown; expected it in the parameter addresses")
         if repair:
-            self.wants_copy = rules.may_repair(self._me, known) and self.copying.has_room()
+            superseded = rules.is_superseded(record, folder.notes, self.copy)
+            # Data that are kept should have all that the copy has confirmed.
+            waits = maintenance or (not superseded and self.seen and self.standby.replaying and not self.seen.receives)
+            self.wants_copy = not waits and rules.may_repair(self._me, known) and self.copying.has_room()
             if self.wants_copy and lead.offers_copy and self.copying.may_begin:
-                superseded = rules.is_superseded(record, folder.notes, self.copy)
                 self.copying.begin(addresses[record.primary], record, self._forget_server, superseded=superseded)
         elif self.seen:
+            self.standby.recognize(self.seen, lead, maintenance=maintenance)
             folder.note_life(folder.life._replace(fragile=lead.fragile))
-            self.standby.follow(self.seen, addresses[record.primary], lead, known.source.position.lsn)
+            if not maintenance:
+                self.standby.follow(self.seen, record.primary, addresses[record.primary], lead)
             if self.standby.streaming and self.standby.source == lead.server_id and not self.copy.forgetful:
                 folder.note(folder.notes._replace(era=record.era, past=Past(led=False)))
-                if self._me in record.standbys:
+                if self._me in record.standbys and not maintenance:
                     self.copying.tidy()
 
     def _rests(self, known: Knowledge) -> bool:
@@ -225,11 +259,22 @@ class Instance:
         server, folder, record = self._server, self._folder, known.record
         if self._should_run or server.processes():
             return
+        # A start that fails would keep the cluster from trying again when there is room.
+        self.no_room = server.disks.obstacle(server.options.binary_log)
+        if self.no_room:
+            return
         if folder.life.fragile and (server.given.notes_dir / "server.pid").exists():  # A shutdown removes the file.
             folder.note_life(folder.life._replace(damaged=True))
         replaced = record and known.source and self._me not in record.entitled
-        superseded = record and rules.is_superseded(record, folder.notes, self.copy)
+        # The recovery cuts only commits that had not ended.
+        cut = self.copy._replace(surplus=Surplus.UNACKNOWLEDGED)
+        superseded = record and rules.is_superseded(record, folder.notes, cut)
         self._rewinding = bool(replaced and superseded and folder.notes.past.led and not self._shuns_rewind)
         self._should_run, self._starting_until_s = True, time.monotonic() + START_S
         server.disconnect()
-        server.start(rewind=self._rewinding)
+        try:
+            server.start(rewind=self._rewinding)
+        except (AgentFailure, OSError) as error:
+            self._should_run = False
+            self.failure = self._refusal = str(error)
+            raise

@@ -12,22 +12,22 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.mariadb import facts
+from agents.mariadb import disks, events, facts, settings
 from agents.mariadb.facts import Pulse
 from agents.mariadb.instance import Instance
 from agents.mariadb.parameters import Parameters
-from agents.mariadb.primary import Primary, store, wait_for_standby
+from agents.mariadb.primary import Primary
+from agents.mariadb.promotion import Promotion
 from agents.mariadb.server import CLOSE_S, Server
-from agents.mariadb.session import Seen, Session, SqlError
+from agents.mariadb.session import Session, SqlError
 from agents.measurement import Measurement
 from agents.replicated import record as names
 from agents.replicated import rules
-from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.cluster import Cluster, NotNow, Outpaced, Replaying, View
 from agents.replicated.election import Election
-from agents.replicated.facts import Past
-from agents.replicated.keeping import SIGHT_S, UNREADABLE, Keeping, listen
-from agents.replicated.record import MEANINGS, Condition, Record
-from agents.replicated.rules import NEVER, Knowledge, Mode, Store
+from agents.replicated.keeping import NOT_YET_WRITABLE, SIGHT_S, UNREADABLE, Keeping, listen
+from agents.replicated.record import MEANINGS, Condition
+from agents.replicated.rules import NEVER, Knowledge, Mode
 from agents.replicated.sight import Sight, checksum
 from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, NotInstalled, State
@@ -47,7 +47,8 @@ class Keeper(Keeping):
         self._primary: Primary | None = None
         self._lead = Pulse()
         self._obeys = ""
-        self._before: Record | None = None
+        self._promotion = Promotion(server, cluster, self._instance)
+        self._aim: int | None = None
         self._sight = "", 0.0
         self._accounts_s = 0.0
 
@@ -73,24 +74,29 @@ class Keeper(Keeping):
         if known.record and known.record.primary == self._me and not self._instance.is_promoted:
             known = known._replace(source=None)  # That is its own report from before the demotion.
         self._lead = _pulse(view, known.record.primary) if known.record and known.source else Pulse()
+        self._aim = known.source.position.lsn if known.source else None
         unwanted = bool(view.own.get(names.COPY_ANEW.format(self._given.instance)))
         self._instance.judge(known, self._lead, unwanted=unwanted)
         return view, known
 
     def _work(self, view: View, known: Knowledge) -> None:
         instance, seen, chosen = self._instance, self._instance.seen, self._is_chosen(view, known)
+        if self._promotion.is_open:
+            self._promotion.settle(view, known)
+            self._changed_s = time.monotonic()
+            return
         self._refusal = self._objection(view, known, chosen)
         if self._refusal or instance.failure:
             return
         if seen:
-            instance.keep_settings(seen)
+            instance.keep_settings(seen, maintenance=view.maintenance)
         if instance.is_promoted and seen and known.record:
             self._primary = self._primary or Primary(self._server, self._cluster, known.record, seen)
             if self._primary.work(view, known, seen):
                 self._changed_s = time.monotonic()
         elif not instance.is_promoted:
             self._follow(view, known, chosen)
-        if instance.seen and time.monotonic() > self._accounts_s + ACCOUNTS_S:
+        if instance.seen and not view.maintenance and time.monotonic() > self._accounts_s + ACCOUNTS_S:
             self._accounts_s = time.monotonic()
             with suppress(SqlError):  # A backup may hold a lock.
                 self._server.keep_accounts()
@@ -101,18 +107,26 @@ class Keeper(Keeping):
         if lead.invitation:
             wanted = lead.invites(self._me)
             self._obeys = lead.invitation if not seen or instance.standby.confirm(seen, wanted=wanted) else ""
-        instance.follow(known, lead, self._cluster.addresses(), chosen=chosen)
+        self._note_events(view, known)
+        instance.follow(known, lead, self._cluster.addresses(), chosen=chosen, maintenance=view.maintenance)
         if seen and instance.copy.unreplayed and self._ballot(view, known):
             instance.standby.hurry(seen)
         if instance.is_starting or instance.copying.doing:
             self._changed_s = time.monotonic()
 
+    def _note_events(self, view: View, known: Knowledge) -> None:
+        if known.record and known.record.primary != self._me and known.record.primary in view.reports:
+            told = _pulse(view, known.record.primary).events
+            # A primary of an earlier version tells none. A restored copy has the events of its backup.
+            if (told is not None or known.source) and self._folder.notes.era == known.record.era:
+                self._folder.note_life(self._folder.life._replace(events=told or ()))
+
     def _objection(self, view: View, known: Knowledge, chosen: bool) -> Verdict | None:
         instance = self._instance
         if instance.is_promoted and (known.record is None or known.record.primary != self._me):
             return Verdict(State.FAILED_PROMOTED, "MariaDB takes writes, but the cluster has not promoted it")
-        if instance.is_promoted and instance.copy.full and known.replaceable:  # The server would wait for room.
-            return Verdict(State.FAILED_PROMOTED, f"the disk of {self._folder.path} is full")
+        if instance.is_promoted and instance.copy.full and known.replaceable and not view.maintenance:
+            return Verdict(State.FAILED_PROMOTED, f"MariaDB cannot write to {disks.text_of(self._server.disks.vital)}")
         reason = instance.unacceptable(known, chosen=chosen)
         return self._check_first_primary(view, known) or (Verdict(NotInstalled.code, reason) if reason else None)
 
@@ -134,40 +148,72 @@ class Keeper(Keeping):
             found = Condition.BEHIND
         return instance.copying.doing or found
 
-    def _publish(self, view: View, known: Knowledge, ballot: str = "") -> None:
-        instance, notes, primary = self._instance, self._folder.notes, self._primary
+    def _publish(self, view: View, known: Knowledge) -> None:
+        instance, notes, primary, seen = self._instance, self._folder.notes, self._primary, self._instance.seen
         condition = self._condition(view, known)
-        score = rules.score(self._me, known, condition)
-        report = self._report(view, known, condition)._replace(database=self._instance.copy.database)
+        score = NEVER if self._pending and self._is_outpaced(view, known) else rules.score(self._me, known, condition)
+        report = self._report(view, known, condition)
+        end = facts.position(seen.received) if seen and instance.copy.position else None
         report = report._replace(
             broken=report.broken or instance.is_mute or notes.past.restoring,
             source=primary.source if primary and score != NEVER else None,
-            ballot=ballot,
-            vote=rules.vote(self._ballot(view, known), known, notes, instance.copy),
+            vote=rules.vote(self._ballot(view, known), known, notes, instance.copy, end),
             pulse=facts.text_of(self._own_pulse()),
+            database=instance.copy.database,
+            replaying=bool(seen) and instance.standby.replaying,
         )
-        warnings = {names.KEPT: ", ".join(each for each in notes.kept if Path(each).exists())}
-        if primary:
-            warnings |= {names.TABLES: primary.tables, names.FOREIGN: "true" if primary.foreign else ""}
-        problem = instance.failure or instance.copying.progress() or self._trouble or instance.standby.problem
-        details = ""
+        problem, details = self._problem(), ""
         if problem and condition is not Condition.ENTITLED:
             details = Measurement(int(time.time() // SIGHT_S * SIGHT_S), problem=problem).text()
         if time.monotonic() > self._sight[1] + SIGHT_S:
-            count, lags = instance.seen.applied if instance.seen else 0, primary.lags if primary else {}
-            sight = Sight(0, count, instance.copy.streaming, problem, lags, applied=checksum(""))
-            self._sight = sight.text(), time.monotonic()
+            self._sight = self._see(problem).text(), time.monotonic()
         self._notice(condition, known.record, view.present, self._lead.invitation, instance.copy.streaming)
         self._show(known, condition)
-        self._cluster.publish(view, report, condition, score, details, warnings, self._sight[0])
+        self._cluster.publish(view, report, condition, score, details, self._warnings(), self._sight[0])
         self._end_requests(view, known, promoted=instance.is_promoted)
+
+    def _problem(self) -> str:
+        instance = self._instance
+        no_room = instance.no_room and f"it waits for room to start ({instance.no_room})"
+        found = instance.failure or self._awaited or no_room or instance.copying.progress() or self._trouble
+        return found or instance.standby.problem
+
+    def _warnings(self) -> dict[str, str]:
+        instance, primary, watched = self._instance, self._primary, self._server.disks
+        lowered = settings.text_of(instance.lowered | (primary.lowered if primary else {}))
+        warnings = {
+            names.KEPT: ", ".join(each for each in self._folder.notes.kept if Path(each).exists()),
+            names.DISKS: disks.text_of(watched.vital | watched.other) if instance.seen else instance.no_room,
+            names.LOWERED if instance.is_promoted else names.UNSYNCED: lowered,
+            names.HELD: NOT_YET_WRITABLE if self._awaited else "",
+        }
+        if primary:
+            warnings |= {names.TABLES: primary.tables, names.FOREIGN: "true" if primary.foreign else ""}
+            warnings |= {names.HELD: primary.watch.held, names.EVENTS: primary.watch.idle_events}
+        return warnings
+
+    def _see(self, problem: str) -> Sight:
+        seen, primary, streaming = self._instance.seen, self._primary, self._instance.copy.streaming
+        sight = Sight(0, seen.applied if seen else 0, streaming, problem, applied=checksum(""))
+        if primary:
+            writing_s, writer = primary.watch.probe.writing
+            return sight._replace(lags=primary.lags, writing_s=writing_s, writer=writer)
+        if seen and streaming:  # A standby goes on without TLS if its primary has none.
+            return sight._replace(encrypted=seen.replica["Master_SSL_Allowed"] == "Yes" and self._lead.has_tls)
+        return sight
 
     def _own_pulse(self) -> Pulse:
         instance, standby, seen = self._instance, self._instance.standby, self._instance.seen
+        life = self._folder.life
         pulse = self._primary.pulse if self._primary else Pulse(obeys=self._obeys, wants_copy=instance.wants_copy)
         if seen and standby.streaming:
-            pulse = pulse._replace(follows=standby.source, received=seen.received, applied=seen.applied)
-        return pulse._replace(server_id=self._folder.life.server_id if seen else 0, question=standby.question)
+            pulse = pulse._replace(follows=standby.source, received=seen.received, applied=seen.applied, aim=self._aim)
+        return pulse._replace(
+            server_id=life.server_id if seen else 0,
+            question=standby.question,
+            refused=bool(seen) and standby.refused,
+            events=life.events if self._folder.notes.past.led else None,
+        )
 
     def _show(self, known: Knowledge | None = None, condition: Condition = Condition.FAILED) -> None:
         """Tell the load balancers what this server is good for. Without arguments: for nothing."""
@@ -200,19 +246,21 @@ class Keeper(Keeping):
             (self._promote if action == "promote" else self._demote)(float(deadline))
         except (AgentFailure, OSError) as error:
             self._server.log(str(error))
-            with suppress(AgentFailure, OSError):
-                self._give_back()
+            if self._promotion.is_open:
+                # The cluster goes on at once, so the others need their entitlement now.
+                with suppress(AgentFailure, OSError):
+                    self._promotion.settle(*self._look())
             return str(error)
         finally:
-            self._changed_s, self._before, self._sight = time.monotonic(), None, ("", 0.0)
+            self._changed_s, self._sight = time.monotonic(), ("", 0.0)
             self._give_verdict()
         return ""
 
     def _promote(self, deadline: float) -> None:
         election = Election(self._me, self._cluster, self._folder, self._fetch)
-        self._keep_trying(deadline, lambda: self._try_promotion(election))
+        self._keep_trying(deadline, lambda: self._try_promotion(election, deadline))
 
-    def _try_promotion(self, election: Election) -> None:
+    def _try_promotion(self, election: Election, deadline: float) -> None:
         view, known = self._look()
         instance, seen, chosen = self._instance, self._instance.seen, self._is_chosen(view, known)
         if instance.is_promoted and not instance.failure and not self._objection(view, known, chosen):
@@ -222,60 +270,44 @@ class Keeper(Keeping):
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         if seen is None:
             instance.start(known)
-            raise NotNow("MariaDB is starting")
+            raise NotNow(instance.no_room) if instance.no_room else Replaying("MariaDB is starting")
         if rules.must_replay(instance.copy, chosen=chosen):
-            instance.standby.hurry(seen)
-            raise NotNow(f"it has not applied all that it has received. {instance.standby.problem}".strip())
+            standby = instance.standby
+            standby.hurry(seen)
+            if not standby.replaying:
+                raise NotNow(f"it has not applied all that it has received. {standby.problem}".strip())
+            raise (Outpaced if self._is_outpaced(view, known) else Replaying)(standby.progress)
         votes = None
         if known.record and not chosen and not rules.is_covered(known.record, {self._me}):
-            self._publish(view, known, election.ballot)
+            self._own_ballot = election.ballot
+            self._publish(view, known)
             votes = election.win(view, known.record, instance.copy)
         mode, notes, now_s = Mode(self._given.replication), self._folder.notes, int(time.time())
-        match rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes):
-            case (Store(record), *_):
-                self._before = self._before or known.record
-                store(self._server, self._cluster, record, view)
-                self._open(seen, mode, adopted=self._before is None or record.era != self._before.era)
-            case _:
-                raise NotNow(f"it {MEANINGS[condition]}")
+        steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
+        if not steps:
+            raise NotNow(f"it {MEANINGS[condition]}")
+        self._note_events(view, known)
+        self._promotion.carry_out(steps, view, known, deadline)
+
+    def _is_outpaced(self, view: View, known: Knowledge) -> bool:
+        """Return whether this copy lags, while another entitled one has applied all that it has."""
+        if not (known.record and self._instance.copy.lagging) or self._is_chosen(view, known):
+            return False
+        others = (view.reports.get(node) for node in known.record.standbys if node != self._me)
+        return any(each and each.running and not (each.broken or each.unfit or each.replaying) for each in others)
 
     def _fetch(self, view: View, donor: str, address: str) -> None:
         if (server_id := _pulse(view, donor).server_id) not in (0, self._instance.standby.source):
-            self._instance.standby.attach(address, server_id)
-
-    def _open(self, seen: Seen, mode: Mode, *, adopted: bool) -> None:
-        """Make the server writable. The record names only this node."""
-        server, folder = self._server, self._folder
-        self._instance.standby.detach(seen)
-        folder.note_past(Past(led=True))
-        life = folder.life.with_term(folder.life.server_id)
-        folder.note_life(life._replace(promoted=True, sealed=None, threads=(), damaged=False))
-        if adopted:  # A copy without any GTID could not show where it comes from.
-            server.session.query("SET STATEMENT sql_log_bin = 1 FOR FLUSH PRIVILEGES")
-        if mode is Mode.STRICT:
-            wait_for_standby(server)
-        self._before = None
-        self._instance.promoted()
-        server.set(read_only=0)
-        if server.options.is_on("event_scheduler"):
-            server.set(event_scheduler=1)
-
-    def _give_back(self) -> None:
-        """Entitle the former copies again, after a promotion that has not made the server writable."""
-        if self._before is None:
-            return
-        view, known = self._look()
-        if known.record and rules.is_promoting(self._me, known.record, self._before):
-            self._server.stop(0)
-            with suppress(OSError):
-                self._folder.note_past(self._folder.notes.past._replace(failed=True))
-            if back := rules.given_back(known.record, self._before):
-                store(self._server, self._cluster, back, view)
+            self._instance.standby.attach(donor, address, server_id)
 
     def _demote(self, deadline: float) -> None:
         """Begin the shutdown of the primary. The new primary does not wait for its end."""
         server, folder = self._server, self._folder
         self._show()
+        self._end_promotion()
+        if self._instance.is_promoted and self._instance.seen and not folder.life.events_due:
+            with suppress(AgentFailure, OSError):
+                folder.note_life(folder.life._replace(events=events.read(server.session)[0]))
         if self._instance.is_promoted or self._instance.failure:
             server.shut_down(min(CLOSE_S, (deadline - time.monotonic()) / 2))
             if folder.life.sealed is None:

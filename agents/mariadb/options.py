@@ -92,6 +92,10 @@ class Options:
             elif name in _FOLDERS and (datadir / value).resolve() != datadir.resolve():
                 yield f"its {name} is {value}; expected all data in {datadir}"
 
+    def check(self, datadir: Path) -> None:
+        if problems := list(self.problems(datadir)):
+            raise NotInstalled(f"MariaDB cannot run here: {'; '.join(problems)}")
+
     def guard(self, datadir: Path, node: str) -> None:
         """Keep the system's service from starting these data writable."""
         system = Options(bindir=self._path) if self.files else self

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from agents.replicated.given import Given
@@ -37,6 +38,11 @@ class Parameters(Given):
     addresses: str = parameter(
         "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: a link of the cluster", default=""
     )
+    certificate_names: str = parameter(
+        "The host names in the servers' certificates, such as: n1=db1.example.com n2=db2.example.com. A standby then "
+        "connects to that name, and verifies the certificate",
+        default="",
+    )
     config: str = parameter("The option file. Default: those of the system", default="")
     bindir: str = parameter("The folder of mariadbd and mariadb-backup. Default: that of the system", default="")
     logfile: str = parameter("The log of server and agent. Default: /var/log/mysql/vigil-RESOURCE.log", default="")
@@ -51,7 +57,15 @@ class Parameters(Given):
     def log_path(self) -> Path:
         return Path(self.logfile or f"/var/log/mysql/vigil-{self.instance}.log")
 
+    @property
+    def certified(self) -> dict[str, str]:
+        return dict(word.partition("=")[::2] for word in self.certificate_names.split())
+
     def check_values(self) -> None:
+        if not all(re.fullmatch(r"[^=]+=[\w.:-]+", word) for word in self.certificate_names.split()):
+            raise Misconfigured(
+                f"certificate_names is {self.certificate_names!r}, expected words such as n1=db1.example.com"
+            )
         self.check_common("datadir", "config", "bindir", "logfile")
         if len({self.port, self.copy_port, self.http_port}) < 3:
             raise Misconfigured("two of port, copy_port and http_port are equal, expected three different ports")

@@ -8,15 +8,17 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final
 
-from agents.mariadb import confirming, facts, gtids
+from agents.mariadb import confirming, entrance, facts, gtids, settings
 from agents.mariadb.copying import Donor
 from agents.mariadb.facts import Pulse
-from agents.mariadb.server import WAITING, Server
+from agents.mariadb.receipts import Commits, Receipts
+from agents.mariadb.server import Server
 from agents.mariadb.session import REPLICATION, Seen, SqlError
+from agents.mariadb.settings import FLUSH, FLUSH_TWICE
+from agents.mariadb.watch import Watch
 from agents.replicated import rules
 from agents.replicated.cluster import Cluster, View
 from agents.replicated.facts import NOWHERE, Report, Source
-from agents.replicated.pace import Pace
 from agents.replicated.record import Record
 from agents.replicated.rules import Do, Knowledge, Mode, Step, Store, WaitFor
 
@@ -25,6 +27,8 @@ INSPECT_S: Final = 5.0
 MAX_NAMED: Final = 3
 _ANYBODY: Final = "(any standby)"
 """Stands for the list of an earlier keeper. The rules store a record before they end the waiting for it."""
+_COMMITTING: Final = ("Commit", "Writing to binlog", "Query end")
+"""The states of a session within its commit."""
 _CHANGES: Final = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^Com_(create|alter|drop|rename)_(table|db)$'"
 _TABLES: Final = f"""SET STATEMENT max_statement_time = 2 FOR SELECT CONCAT(table_schema, '.', table_name) name
     FROM information_schema.tables WHERE engine IN ('MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE')
@@ -43,20 +47,24 @@ class Primary:
         self.lags: dict[str, tuple[int, int]] = {}
         self.tables = ""
         self.foreign = False
+        self.watch = Watch(server)
         self._server = server
         self._cluster = cluster
         self._donor = Donor(server)
         self._mode = Mode(server.given.replication)
-        self._pace = Pace(server.given.standby_timeout, None)
-        self._waited = WaitFor(record.standbys or ((_ANYBODY,) if _is_waiting(seen) else ()), record.slack)
+        self._receipts = Receipts(server.given.standby_timeout)
+        self._waited = WaitFor(record.standbys or ((_ANYBODY,) if seen.is_waiting else ()), record.slack)
         self._mark: int | None = None
         self._floor = NOWHERE
         self._written = 0
         self._changes: object = None
+        self._maintenance = self._ended_by_hand = self._flushes_twice = False
+        self._should_wait = bool(record.standbys) or self._mode is Mode.STRICT
         self._confirmed = ""
-        self._stuck = False
         self._inspected_s = self._swept_s = -INSPECT_S
-        self._flowed_s = self._moved_s = time.monotonic()
+        self._flowed_s = self._admitted_s = time.monotonic()
+        if server.folder.life.inherited is None:  # An earlier version has promoted it.
+            server.folder.note_life(server.folder.life._replace(inherited=seen.values["gtid_slave_pos"]))
 
     @property
     def is_blocked(self) -> bool:
@@ -67,10 +75,14 @@ class Primary:
         self._donor.close()
 
     def work(self, view: View, known: Knowledge, seen: Seen) -> bool:
-        """Do one round. Return whether the next one should follow soon."""
-        server, record = self._server, known.record
+        """Do one round. Return whether the next one should follow soon.
+
+        The record has to stay true in maintenance, too. And commits must not wait for a standby that is gone.
+        """
+        server, record, self._maintenance = self._server, known.record, view.maintenance
         assert record is not None
-        if self._was_reset(seen):
+        self._ended_by_hand = view.maintenance and not seen.is_waiting and (self._should_wait or self._ended_by_hand)
+        if self._was_reset(seen) or (server.folder.life.unlogged and self.watch.probe.filters == {}):
             self._begin_era(view, record)
             return True
         running = {node: each for node, each in view.reports.items() if each.running and node != server.given.node}
@@ -78,19 +90,64 @@ class Primary:
         following = {node: each for node, each in pulses.items() if each.follows == server.folder.life.server_id}
         self._tell(seen, pulses, following)
         fit = self._fit(seen, following, record)
-        if not _is_waiting(seen) or self.foreign or self._stuck:  # Their confirmations do not decide.
+        if not seen.is_waiting or self.foreign or self._receipts.is_stuck:  # Their confirmations do not decide.
             self._mark, known = None, known._replace(broken=known.broken.union(record.standbys))
+        if self.watch.probe.filters or server.folder.life.unlogged:
+            self._mark, known = None, known._replace(broken=known.broken.union(view.nodes))
         steps = confirming.lead(known, self._mode, self._waited, self.pulse.invited, fit, self._mark)
-        obeyed = Do.MARK in steps and self._is_obeyed(view, seen, pulses)
-        record = self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view, record)
-        if self._mode is Mode.STRICT and not _is_waiting(seen):
-            wait_for_standby(server)
-        self._serve(seen, copies=any(each.wants_copy for each in pulses.values()))
+        obeyed = Do.MARK in steps and not self._ended_by_hand and self._is_obeyed(view, seen, pulses)
+        try:
+            record = self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view, record)
+        finally:  # These have to go on while the cluster stores nothing.
+            self._guard_commits(seen)
+            self.watch.work(seen, jammed=self._receipts.is_jammed)
+        if self._mode is Mode.STRICT and not seen.is_waiting and not self._ended_by_hand:
+            server.wait_for_standby()
+        copies = any(each.wants_copy for each in pulses.values())
+        self._admit(seen, refused=any(each.refused for each in pulses.values()), copies=copies)
+        self._serve(seen, copies=copies)
         if time.monotonic() > self._inspected_s + INSPECT_S:
             self._inspected_s = time.monotonic()
             self._note_floor(record, seen, following)
             self._inspect(seen)
-        return bool(steps) and not self.foreign
+        self._note_doubts(seen)
+        return bool(steps) and not (self.foreign or self._ended_by_hand)
+
+    @property
+    def lowered(self) -> dict[str, str]:
+        """The settings, besides those of `Instance.lowered`, with which no standby gets what is acknowledged."""
+        return (self.watch.probe.filters or {}) | ({"rpl_semi_sync_master_enabled": "0"} if self._ended_by_hand else {})
+
+    def _note_doubts(self, seen: Seen) -> None:
+        """Note whether a crash recovery could take back something of which a client was told."""
+        folder = self._server.folder
+        if self.watch.probe.filters:
+            folder.note_life(folder.life._replace(unlogged=True))
+        lowered = self.lowered or (self._maintenance and settings.lowered(seen.values))
+        folder.note_past(folder.notes.past._replace(doubtful=bool(self.tables or lowered)))
+
+    def _guard_commits(self, seen: Seen) -> None:
+        """Let commits reach the disk at once while no confirmation comes. KILL QUERY acknowledges such a commit."""
+        confirmed = seen.values["Rpl_semi_sync_master_yes_tx"]
+        waiting = seen.is_on("Rpl_semi_sync_master_wait_sessions")
+        unconfirmed = waiting and (confirmed == self._confirmed or self._flushes_twice)
+        self._confirmed = confirmed
+        if unconfirmed != self._flushes_twice and not (unconfirmed and self._maintenance):
+            self._server.set(**{FLUSH: FLUSH_TWICE if unconfirmed else self._server.usual_flush})
+            self._flushes_twice = unconfirmed
+
+    def _admit(self, seen: Seen, *, refused: bool, copies: bool) -> None:
+        """See to it that a standby gets a connection. In strict mode only it can end the commits that hold them all."""
+        server, now_s = self._server, time.monotonic()
+        has_spare = self._mode is not Mode.STRICT or server.keep_spare(seen)
+        if not (refused and self.is_blocked):
+            self._admitted_s = now_s
+        if self._maintenance:
+            return
+        entrance.keep_open(server, seen, needed=refused or copies or not has_spare)
+        if now_s > self._admitted_s + server.given.standby_timeout and seen.is_on("Rpl_semi_sync_master_wait_sessions"):
+            self._admitted_s = now_s
+            server.abandon_commits()
 
     def _was_reset(self, seen: Seen) -> bool:
         """Return whether the server uses numbers a second time, as after RESET MASTER."""
@@ -101,11 +158,9 @@ class Primary:
 
     def _begin_era(self, view: View, record: Record) -> None:
         server, self.source = self._server, None
-        server.log("the binary log was reset, so its GTIDs no longer tell what the standbys have")
-        new = record._replace(era=rules.next_era(record, int(time.time())), serial=1, standbys=(), slack=0)
-        self._carry_out([Store(new), WaitFor(())], view, record)
-        server.set(gtid_strict_mode=0)
-        server.set(gtid_slave_pos="''", gtid_strict_mode=1)
+        server.log("the binary log was reset or filtered, so its GTIDs no longer tell what the standbys have")
+        self._carry_out([Store(rules.begun_anew(record, int(time.time()))), WaitFor(())], view, record)
+        server.folder.note_life(server.folder.life._replace(inherited="", unlogged=False))
         self._written, self._floor = 0, NOWHERE
 
     def _tell(self, seen: Seen, pulses: Mapping[str, Pulse], following: Mapping[str, Pulse]) -> None:
@@ -118,22 +173,19 @@ class Primary:
             history=gtids.text_of(seen.state),
             answered=tuple(sorted(each.question for each in pulses.values() if each.question)),
             fragile=bool(self.tables),
+            has_tls=seen.values["have_ssl"] == "YES",
         )
         senders = [each.user for each in seen.threads if each.command == "Binlog Dump"]
         self.foreign = len(senders) >= _confirmers(seen) > senders.count(REPLICATION)
 
     def _fit(self, seen: Seen, following: Mapping[str, Pulse], record: Record) -> dict[str, int]:
         """Return the standbys that keep up, with what each has applied."""
-        now_s, confirmed = time.monotonic(), seen.values["Rpl_semi_sync_master_yes_tx"]
-        received = {node: each.received for node, each in following.items()}
-        fit = self._pace.fit(now_s, seen.applied, received, {*self._waited.names, *record.standbys})
-        invited = self.pulse.invited
-        arrived = any(received[node] >= seen.applied for node in fit & {*invited})
-        if confirmed != self._confirmed or not seen.is_on("Rpl_semi_sync_master_wait_sessions") or not arrived:
-            self._confirmed, self._moved_s = confirmed, now_s
-        elif now_s > self._moved_s + self._server.given.standby_timeout:
-            fit, self._stuck = set(), True  # They have received a commit, and have not confirmed it.
-        if fit & {*invited} or not _is_waiting(seen):
+        now_s, invited = time.monotonic(), self.pulse.invited
+        waiting = seen.is_on("Rpl_semi_sync_master_wait_sessions")
+        writing = any(each.state.capitalize() in _COMMITTING for each in seen.clients)
+        commits = Commits(seen.applied, seen.values["Rpl_semi_sync_master_yes_tx"], waiting, writing)
+        fit = self._receipts.fit(now_s, commits, following, {*self._waited.names, *record.standbys}, invited)
+        if fit & {*invited} or not seen.is_waiting or commits.confirmed != self._confirmed:
             self._flowed_s = now_s
         return {node: following[node].applied for node in fit}
 
@@ -156,27 +208,45 @@ class Primary:
         for step in steps:
             match step:
                 case Store(record):
-                    store(server, self._cluster, record, view)
+                    self._store(record, view)
                     if not record.standbys and self._mode is not Mode.STRICT:
-                        self._mark = None
+                        self._mark, self._should_wait = None, False
                         server.set(rpl_semi_sync_master_enabled=0)
                 case WaitFor():
                     self._waited, self._mark = step, None
                 case Do.MARK:
-                    wait_for_standby(server)
-                    self._mark = server.look().applied
+                    server.wait_for_standby()
+                    self._mark, self._should_wait = server.look().applied, True
         if (invited := confirming.invited(record, self._waited)) != self.pulse.invited:
             self.pulse = self.pulse._replace(invitation=os.urandom(6).hex(), invited=invited, starving=False)
             self._mark = None
         return record
 
+    def _store(self, record: Record, view: View) -> None:
+        folder = self._server.folder
+        self._cluster.store(record, view)
+        folder.note(rules.learn(folder.notes, [Report(record)])._replace(era=record.era))
+        self._server.log(f"stored {record.text()}")
+
     def _serve(self, seen: Seen, *, copies: bool) -> None:
         """Offer a copy while one is wanted, and keep the server writable."""
         server = self._server
         starving = self._mode is Mode.STRICT and not self.pulse.invited
-        if starving and self._stuck:
+        self.pulse = self.pulse._replace(starving=starving)
+        if not self._maintenance:
+            self._keep_writable(seen, starving=starving, copies=copies)
+        if copies and not self.pulse.offers_copy:
+            self._forget_foreign_position(seen)
+        self.pulse = self.pulse._replace(offers_copy=copies)
+        if copies:
+            self._donor.offer(self._cluster.addresses().get(server.given.node, ""))
+        else:
+            self._donor.close()
+
+    def _keep_writable(self, seen: Seen, *, starving: bool, copies: bool) -> None:
+        server = self._server
+        if starving and self._receipts.is_stuck:
             server.abandon_commits()
-        self._stuck, self.pulse = False, self.pulse._replace(starving=starving)
         # A backup waits for all commits. In strict mode these wait for the standby that needs the backup.
         if copies and starving:
             if seen.is_on("Rpl_semi_sync_master_wait_sessions"):
@@ -187,11 +257,16 @@ class Primary:
         elif seen.is_on("read_only"):
             server.log("switching read_only off")
             server.set(read_only=0)
-        self.pulse = self.pulse._replace(offers_copy=copies)
-        if copies:
-            self._donor.offer(self._cluster.addresses().get(server.given.node, ""))
-        else:
-            self._donor.close()
+
+    def _forget_foreign_position(self, seen: Seen) -> None:
+        """Set `gtid_slave_pos` back. A new copy would count the transactions that a dump has put there."""
+        server, inherited = self._server, seen.values["gtid_slave_pos"]
+        if not seen.replicators and server.session.look().values["gtid_slave_pos"] != inherited:
+            server.set(gtid_strict_mode=0)  # It refuses a position that is older than the binary log.
+            try:
+                server.set(gtid_slave_pos=repr(inherited))
+            finally:
+                server.set(gtid_strict_mode=1)
 
     def _note_floor(self, record: Record, seen: Seen, following: Mapping[str, Pulse]) -> None:
         """Note the floor of the last inspection. The server shows a position before that is on its disk."""
@@ -201,7 +276,7 @@ class Primary:
 
     def _inspect(self, seen: Seen) -> None:
         session, folder = self._server.session, self._server.folder
-        if seen.replica and not seen.replicators:
+        if seen.replica and not seen.replicators and not self._maintenance:
             with suppress(SqlError):  # A killed thread still counts for a moment. The next inspection tries again.
                 session.query("RESET SLAVE ALL")
         # A statement is counted at its beginning, so the tables are read until it has ended.
@@ -211,25 +286,6 @@ class Primary:
             with suppress(SqlError):
                 self.tables = ", ".join(row["name"] for row in session.query(_TABLES))
         folder.note_life(folder.life._replace(fragile=bool(self.tables)))
-        folder.note_past(folder.notes.past._replace(doubtful=bool(self.tables)))
-
-
-def store(server: Server, cluster: Cluster, record: Record, view: View) -> None:
-    cluster.store(record, view)
-    server.folder.note(rules.learn(server.folder.notes, [Report(record)])._replace(era=record.era))
-    server.log(f"stored {record.text()}")
-
-
-def wait_for_standby(server: Server) -> None:
-    """Let each commit wait for a confirmation."""
-    if not _is_waiting(seen := server.look()):
-        if not seen.is_on("Rpl_semi_sync_master_status"):
-            server.set(rpl_semi_sync_master_enabled=0)  # After a timeout it is enabled, and does not wait.
-        server.set(**WAITING, rpl_semi_sync_master_enabled=1)
-
-
-def _is_waiting(seen: Seen) -> bool:
-    return seen.is_on("Rpl_semi_sync_master_status") and WAITING.items() <= seen.values.items()
 
 
 def _confirmers(seen: Seen) -> int:

@@ -13,10 +13,13 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
+from agents.mariadb.disks import Disks
 from agents.mariadb.folder import Folder
 from agents.mariadb.options import Options
 from agents.mariadb.parameters import Parameters
-from agents.mariadb.session import KEEPER, REPLICATION, SET_UP, Seen, Session, SqlError
+from agents.mariadb.relay import FLUSHED, RelayLog
+from agents.mariadb.session import KEEPER, REPLICATION, SET_UP, TOO_MANY_CONNECTIONS, Seen, Session, SqlError
+from agents.mariadb.settings import DURABLE, FLUSH, FLUSH_TWICE, MARKED_EVENTS, WAITING
 from agents.replicated import files
 from agents.replicated.account import Account, privileged
 from agents.sdk import AgentFailure
@@ -24,13 +27,10 @@ from agents.sdk import AgentFailure
 LOOK_S: Final = 0.02
 CLOSE_S: Final = 10.0
 """Time for the commits of a primary to end, or for a standby to apply its relay log, before a shutdown."""
-WAITING: Final = {
-    "rpl_semi_sync_master_timeout": str(10**12),
-    "rpl_semi_sync_master_wait_point": "AFTER_SYNC",
-    "rpl_semi_sync_master_wait_no_slave": "1",
-}
-"""With these, the server never gives up waiting for a standby, and shows nobody a commit that is not confirmed."""
-DURABLE: Final = {"sync_binlog": "1", "innodb_flush_log_at_trx_commit": "1", "gtid_strict_mode": "1"}
+LOGINS: Final = 10
+"""Attempts at a login while all connections are in use. Each client that is refused takes the last one for a moment."""
+HUNG_TIMEOUTS: Final = 3
+"""A disk has failed if a write takes this many times `server_timeout`."""
 _FIXED: Final = {
     **WAITING,
     **DURABLE,
@@ -38,7 +38,7 @@ _FIXED: Final = {
     "event_scheduler": "OFF",
     "skip_slave_start": "1",
     "log_slave_updates": "1",
-    "binlog_format": "ROW",
+    MARKED_EVENTS: "REPLICATE",
     "slave_skip_errors": "OFF",
     "rpl_semi_sync_master_enabled": "0",
     "rpl_semi_sync_slave_enabled": "0",
@@ -47,6 +47,9 @@ _FIXED: Final = {
     "relay_log_index": "vigil-relay.index",
     "relay_log_info_file": "vigil-relay.info",
     "master_info_file": "vigil-relay.source",
+    "ignore_db_dirs": ".vigil-aside",
+    "relay_log_recovery": "0",
+    "max_relay_log_size": "16M",  # A replay has to read the part of the first file that is already applied.
 }
 _ACCOUNTS: Final = f"SELECT * FROM mysql.global_priv WHERE User IN ('{KEEPER}', '{REPLICATION}') ORDER BY User, Host"
 
@@ -59,7 +62,10 @@ class Server:
         self.account = Account(given.user)
         self.folder = Folder(given)
         self.options = Options(given.config, given.bindir)
+        self.relay_log = RelayLog(given.datadir)
+        self.disks = Disks(given.datadir, HUNG_TIMEOUTS * given.server_timeout)
         self.connection: Session | None = None
+        self._spare: Session | None = None
         self._child: subprocess.Popen[bytes] | None = None
         self._accounts: object = None
 
@@ -97,19 +103,21 @@ class Server:
         """
         given, folder = self.given, self.folder
         self.options = options = Options(given.config, given.bindir)
+        options.check(folder.path)
         with privileged():
             options.guard(folder.path, given.node)
         socket = folder.path / options.socket
         for each in (socket, folder.path / options.binary_log):
             self.account.make_folder(each.parent, 0o755)
-        for each in folder.path.glob("vigil-relay.*"):  # The server would discard them, or fail at a torn one.
-            each.unlink()
-        life = folder.life._replace(socket=str(socket), promoted=False, threads=())
+        relay = folder.life.relay if folder.needs_relay_log() and self.relay_log.is_intact(folder.life) else ""
+        self.relay_log.prepare_start(keep=folder.needs_relay_log())
+        life = folder.life.without_relay_log()._replace(socket=str(socket), promoted=False, relay=relay, limits=())
         folder.stamp(life._replace(server_id=secrets.randbits(31) | 1 << 31, password=_password(os.urandom(16))))
         theirs = files.read(folder.path / name) if (name := options.values.get("init_file")) else ""
         first = given.notes_dir / "start.sql"
         files.write(first, ";\n".join((SET_UP, *self._account_statements(), theirs)))
         values = _FIXED | {
+            FLUSH: self.usual_flush,
             "datadir": folder.path,
             "socket": socket,
             "pid_file": given.notes_dir / "server.pid",
@@ -127,6 +135,10 @@ class Server:
         with given.log_path.open("ab") as output:
             self._child = self.account.spawn(words, output, detached=True)
 
+    @property
+    def usual_flush(self) -> str:
+        return FLUSH_TWICE if self.options.values.get(FLUSH) == FLUSH_TWICE else DURABLE[FLUSH]
+
     def stop(self, within_s: float) -> None:
         """End the server. It is killed after this time."""
         deadline = time.monotonic() + within_s
@@ -136,6 +148,10 @@ class Server:
             self.signal(signal.SIGTERM if time.monotonic() < deadline else signal.SIGKILL)
             time.sleep(5 * LOOK_S if within_s else LOOK_S)
         self.disconnect()
+        with suppress(AgentFailure, OSError):  # A stop must not fail.
+            if self.folder.life.boot != FLUSHED and self.relay_log.is_intact(self.folder.life):
+                self.relay_log.flush()
+                self.folder.note_life(self.folder.life._replace(boot=FLUSHED))
 
     def shut_down(self, within_s: float) -> None:
         """Seal the copy if that is possible, and begin the shutdown. No commit is acknowledged after this."""
@@ -164,22 +180,23 @@ class Server:
                 if time.monotonic() > deadline:
                     raise
                 self.session.end_clients()
-        self.folder.note_life(self.folder.life._replace(promoted=False, sealed=self.session.look().applied))
+        self.folder.note_life(self.folder.life._replace(promoted=False, sealed=self.look().applied))
 
     def _seal_standby(self, deadline: float) -> None:
         self.session.query("STOP SLAVE IO_THREAD")
-        seen = self.session.look()
+        seen = self.look()
         while seen.applied < seen.received and seen.applies and time.monotonic() < deadline:
             self.session.end_clients()
             time.sleep(LOOK_S)
-            seen = self.session.look()
+            seen = self.look()
         self.seal(seen)
 
     def seal(self, seen: Seen) -> None:
         """Note that a standby which confirms no more needs no relay log, if that is so."""
         life = self.folder.life
-        if seen.applied == seen.received and set(life.threads) & set(seen.replicators):
-            self.folder.note_life(life._replace(sealed=seen.applied, threads=()))
+        whole = set(life.threads) & set(seen.replicators) or (seen.knows_end and self.relay_log.is_intact(life))
+        if seen.applied == seen.received and whole:
+            self.folder.note_life(life._replace(sealed=seen.applied, threads=(), relay=""))
 
     # --- SQL
 
@@ -187,23 +204,53 @@ class Server:
     def session(self) -> Session:
         if self.connection is None or not self.connection.is_open:
             self.disconnect()
-            self.connection = self._connect()
+            self.connection = self.connect()
         return self.connection
 
-    def _connect(self) -> Session:
-        return Session(self.folder.life.socket, self.folder.life.password, self.given.server_timeout)
+    def connect(self, *, patient: bool = False) -> Session:
+        """Return a new session. `patient`: it waits for each answer without a limit."""
+        life, timeout_s = self.folder.life, None if patient else self.given.server_timeout
+        for _ in range(LOGINS - 1):
+            try:
+                return Session(life.socket, life.password, timeout_s)
+            except SqlError as error:
+                if error.number != TOO_MANY_CONNECTIONS:
+                    raise
+                time.sleep(LOOK_S)
+        return Session(life.socket, life.password, timeout_s)
+
+    def keep_spare(self, seen: Seen) -> bool:
+        """Hold a session for `abandon_commits`, which needs one when all are in use. Return whether it is held."""
+        if self._spare is None or all(each.id != self._spare.id for each in seen.threads):
+            self._drop_spare()
+            with suppress(SqlError, OSError):
+                self._spare = self.connect()
+        return self._spare is not None
+
+    def _drop_spare(self) -> None:
+        if self._spare is not None:
+            self._spare.close()
+        self._spare = None
+
+    def wait_for_standby(self) -> None:
+        """Let each commit wait for a confirmation."""
+        if not (seen := self.look()).is_waiting:
+            if not seen.is_on("Rpl_semi_sync_master_status"):
+                self.set(rpl_semi_sync_master_enabled=0)  # After a timeout it is enabled, and does not wait.
+            self.set(**WAITING, rpl_semi_sync_master_enabled=1)
 
     def abandon_commits(self) -> None:
         """End the commits that wait for a standby, and acknowledge none. The server is read-only afterwards."""
         self.log("ending the sessions, because no standby can confirm their commits")
-        with closing(self._connect()) as second, ThreadPoolExecutor(1) as beside:
+        second, self._spare = self._spare or self.connect(), None
+        with closing(second), ThreadPoolExecutor(1) as beside:
             second.query("SET lock_wait_timeout = %s", int(self.given.server_timeout))
             locked = beside.submit(second.query, "FLUSH LOCAL TABLES WITH READ LOCK")
-            while not (locked.done() or self.session.sees_locking()):
+            while not (locked.done() or self.session.sees_locking(second.id)):
                 time.sleep(LOOK_S)
             try:
                 if not locked.done():
-                    self.session.end_clients()
+                    self.session.end_clients(but=second.id)
                     self.set(rpl_semi_sync_master_enabled=0)
                 locked.result(self.given.server_timeout / 2)
                 second.query("SET GLOBAL read_only = 1")
@@ -214,13 +261,17 @@ class Server:
         if self.connection is not None:
             self.connection.close()
         self.connection = None
+        self._drop_spare()
 
     def look(self) -> Seen:
         try:
-            return self.session.look()
+            seen = self.session.look()
         except ConnectionError:  # Somebody may have ended only this session.
             self.disconnect()
-            return self.session.look()
+            seen = self.session.look()
+        life = self.folder.life
+        values = seen.values if life.inherited is None else {**seen.values, "gtid_slave_pos": life.inherited}
+        return seen._replace(values=values, relayed=life.relayed)
 
     def is_ours(self, seen: Seen) -> bool:
         """Return whether the agent has started this server."""
@@ -246,7 +297,11 @@ class Server:
             statement
             for account, password, grant in (
                 (f"{KEEPER}@localhost", life.password, "ALL ON *.* TO {} WITH GRANT OPTION"),
-                (f"{REPLICATION}@'%'", self.password_for(life.server_id), "REPLICATION SLAVE ON *.* TO {}"),
+                (
+                    f"{REPLICATION}@'%'",
+                    self.password_for(life.server_id),
+                    "REPLICATION SLAVE, CONNECTION ADMIN ON *.* TO {}",
+                ),
             )
             for statement in (
                 f"GRANT {grant.format(f'{account} IDENTIFIED BY {password!r}')}",

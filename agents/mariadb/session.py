@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -11,6 +11,7 @@ import pymysql
 
 from agents.mariadb import gtids
 from agents.mariadb.gtids import Gtids
+from agents.mariadb.settings import WAITING
 from agents.sdk import AgentFailure
 
 KEEPER: Final = "vigil_keeper"
@@ -20,17 +21,27 @@ SET_UP: Final = (
     "SET sql_log_bin = 0, sql_mode = '', lock_wait_timeout = 1, max_statement_time = 0, wait_timeout = 86400, "
     "sql_select_limit = 1000000, autocommit = 1"
 )
+TOO_MANY_CONNECTIONS: Final = 1040
+LOCK_TIMEOUT: Final = 1205
+ACCESS_DENIED: Final = (1044, 1045, 1142, 1227, 1698, 4151)
 _LOST: Final = (0, 1053, 1927, *range(2000, 3000))
 """The errors after which a connection is of no more use."""
 _VARIABLES: Final = (
     "server_id read_only gtid_slave_pos gtid_binlog_pos gtid_binlog_state gtid_strict_mode sync_binlog "
     "innodb_flush_log_at_trx_commit rpl_semi_sync_master_timeout rpl_semi_sync_master_wait_point "
-    "rpl_semi_sync_master_wait_no_slave rpl_semi_sync_slave_enabled"
+    "rpl_semi_sync_master_wait_no_slave rpl_semi_sync_slave_enabled binlog_format replicate_events_marked_for_skip "
+    "event_scheduler max_connections log_bin_basename tmpdir have_ssl"
 )
+_COUNTERS: Final = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Rpl_semi_sync_master|Threads_connected)'"
+_THREADS: Final = "SELECT Id, User, Host, Command, State, Time FROM information_schema.processlist"
+_IDLE: Final = ("Slave has read all relay log", "Waiting for work from SQL thread")
+"""The beginnings of the states in which a thread has nothing to apply."""
 
 
 class SqlError(AgentFailure):
     """An error that the server has sent."""
+
+    number = 0
 
 
 class Thread(NamedTuple):
@@ -39,14 +50,19 @@ class Thread(NamedTuple):
     host: str
     command: str
     state: str
+    seconds: int = 0
 
 
 class Seen(NamedTuple):
-    """The server at one moment. `values`: variables and counters. `replica`: the row of SHOW SLAVE STATUS, if any."""
+    """The server at one moment. `values`: variables and counters. `replica`: the row of SHOW SLAVE STATUS, if any.
+
+    `relayed`: see `Life`.
+    """
 
     values: Mapping[str, str]
     replica: Mapping[str, str]
     threads: tuple[Thread, ...]
+    relayed: str | None = None
 
     def is_on(self, name: str) -> bool:
         return self.values[name] not in ("0", "OFF")
@@ -65,7 +81,22 @@ class Seen(NamedTuple):
 
     @property
     def received(self) -> int:
-        return gtids.count((*self.position, *gtids.parse(self.replica.get("Gtid_IO_Pos", ""))))
+        end = self.replica.get("Gtid_IO_Pos", "") if self.uses_gtids else self.relayed or ""
+        return gtids.count((*self.position, *gtids.parse(end)))
+
+    @property
+    def uses_gtids(self) -> bool:
+        return self.replica.get("Using_Gtid", "No") != "No"
+
+    @property
+    def knows_end(self) -> bool:
+        """Whether `received` tells the end of the relay log. The server forgets that at a restart."""
+        return self.uses_gtids or self.relayed is not None
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether each commit waits for a confirmation."""
+        return self.is_on("Rpl_semi_sync_master_status") and WAITING.items() <= self.values.items()
 
     @property
     def receives(self) -> bool:
@@ -82,11 +113,21 @@ class Seen(NamedTuple):
     def replicators(self) -> tuple[int, ...]:
         return self.ids("Slave_IO", "Slave_SQL")
 
+    @property
+    def appliers(self) -> tuple[int, ...]:
+        """The threads that work on the relay log at this moment."""
+        busy = (each for each in self.threads if not each.state.startswith(_IDLE))
+        return tuple(each.id for each in busy if each.command in ("Slave_SQL", "Slave_worker"))
+
+    @property
+    def clients(self) -> tuple[Thread, ...]:
+        return tuple(each for each in self.threads if each.user not in ("system user", KEEPER, REPLICATION))
+
 
 class Session:
     """Each method can raise SqlError or OSError. After OSError the session is of no more use."""
 
-    def __init__(self, path: str, password: str, timeout_s: float) -> None:
+    def __init__(self, path: str, password: str, timeout_s: float | None) -> None:
         self._socket = socket.socket(socket.AF_UNIX)
         self._connection = pymysql.Connection(
             user=KEEPER,
@@ -110,39 +151,57 @@ class Session:
         try:
             with self._connection.cursor(pymysql.cursors.DictCursor) as cursor:
                 cursor.execute(statement, values or None)
-                return [{name: "" if each is None else str(each) for name, each in row.items()} for row in cursor]
+                return list(map(_texts, cursor))
         except pymysql.Error as error:
             raise _translated(error) from None
+
+    def stream(self, statement: str, *values: object) -> Iterator[dict[str, str]]:
+        """Yield the rows as they arrive, also those before an error. The caller has to take them all."""
+        try:
+            with self._connection.cursor(pymysql.cursors.SSDictCursor) as cursor:
+                self._connection.use_unicode = False  # The text of a statement can be in any character set.
+                cursor.execute(statement, values)
+                yield from map(_texts, cursor)
+        except pymysql.Error as error:
+            raise _translated(error) from None
+        finally:
+            self._connection.use_unicode = True
 
     def look(self) -> Seen:
         """Ask only what the server answers while commits wait. They hold the lock of the binary log."""
         replica = next(iter(self.query("SHOW SLAVE STATUS")), {})
         [values] = self.query(f"SELECT {', '.join(f'@@global.{name} `{name}`' for name in _VARIABLES.split())}")
-        counters = self.query("SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master%'")
+        counters = self.query(_COUNTERS)
         # The threads come last. If they are the known ones, the positions are theirs, too.
         return Seen(values | {row["Variable_name"]: row["Value"] for row in counters}, replica, self.threads())
 
     def threads(self) -> tuple[Thread, ...]:
         """Return all threads but that of this session."""
-        rows = self.query("SHOW PROCESSLIST")
-        found = (Thread(int(each["Id"]), each["User"], each["Host"], each["Command"], each["State"]) for each in rows)
-        return tuple(each for each in found if each.id != self._connection.thread_id())
+        return tuple(
+            Thread(int(row["Id"]), row["User"], row["Host"], row["Command"], row["State"], int(row["Time"] or 0))
+            for row in self.query(_THREADS)
+            if int(row["Id"]) != self.id
+        )
+
+    @property
+    def id(self) -> int:
+        return int(self._connection.thread_id())
 
     def kill(self, *threads: int) -> None:
         for each in threads:
             with suppress(SqlError):  # It has ended meanwhile.
                 self.query("KILL SOFT CONNECTION %s", each)
 
-    def end_clients(self) -> None:
+    def end_clients(self, but: int = 0) -> None:
         """Close the connections of all clients. A commit that waits for a standby may go on waiting."""
-        others = (each for each in self.threads() if each.user != "system user" and not _is_locking(each))
+        others = (each for each in self.threads() if each.user != "system user" and each.id != but)
         # Where a kill does end the waiting, it ends it for a whole group of commits. So that session comes last.
         ordered = sorted(others, key=lambda each: "semi-sync" in each.state)
         self.kill(*(each.id for each in ordered if each.command not in ("Binlog Dump", "Daemon")))
 
-    def sees_locking(self) -> bool:
-        """Return whether another session of the keeper waits for the global lock. No new write passes it."""
-        return any(map(_is_locking, self.threads()))
+    def sees_locking(self, thread: int) -> bool:
+        """Return whether a session waits for the global lock. No new write passes it."""
+        return any(each.id == thread and each.state == "Waiting for backup lock" for each in self.threads())
 
     def fileno(self) -> int:
         return self._socket.fileno()
@@ -157,8 +216,11 @@ class Session:
         self._socket.close()
 
 
-def _is_locking(thread: Thread) -> bool:
-    return thread.user == KEEPER and thread.state == "Waiting for backup lock"
+def _texts(row: Mapping[str, object]) -> dict[str, str]:
+    return {
+        name: each.decode(errors="replace") if isinstance(each, bytes) else "" if each is None else str(each)
+        for name, each in row.items()
+    }
 
 
 def _translated(error: Exception) -> Exception:
@@ -166,4 +228,6 @@ def _translated(error: Exception) -> Exception:
         return TimeoutError("MariaDB does not answer")
     if len(error.args) != 2 or error.args[0] in _LOST:
         return ConnectionError("MariaDB has closed the connection")
-    return SqlError(f"MariaDB says: {error.args[1]}")
+    refusal = SqlError(f"MariaDB says: {error.args[1]}")
+    refusal.number = error.args[0]
+    return refusal

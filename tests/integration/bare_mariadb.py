@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import socket
 import subprocess
 from contextlib import AbstractContextManager, suppress
@@ -11,7 +12,10 @@ from bare_postgresql import Members
 
 from agents.mariadb.keeper import Keeper
 from agents.mariadb.parameters import Parameters
+from agents.mariadb.relay import FLUSHED
 from agents.mariadb.server import Server
+from agents.replicated import sight
+from agents.replicated.sight import Sight
 
 CONFIGURATION = """[client-server]
 socket = {home}/socket
@@ -33,6 +37,29 @@ class Node(bare_postgresql.Node):
 
     def _new_keeper(self) -> Keeper:
         return Keeper(self.server, Members(self.server.given, self.group))
+
+    def crash(self) -> None:
+        """Kill the server and its keeper. No stop of the agent follows."""
+        with self.server.account.acting():
+            while self.server.processes():
+                self.server.signal(signal.SIGKILL)
+        if self.keeper is not None:
+            self.keeper.end_term()
+        self.server.disconnect()
+        self.keeper, self.attributes = None, {}
+
+    def lose_power(self) -> None:
+        self.crash()
+        folder = self.server.folder
+        with self.server.account.acting():
+            folder.note_life(folder.life._replace(boot=folder.life.boot if folder.life.boot == FLUSHED else "earlier"))
+
+    def configure(self, *lines: str) -> None:
+        (self.home / "my.cnf").write_text("\n".join((CONFIGURATION.format(home=self.home), *lines, "")))
+
+    @property
+    def sight(self) -> Sight:
+        return sight.parse(self.attributes.get("db-sight", "")) or Sight()
 
     def begin_sql(self, statements: str) -> subprocess.Popen[str]:
         words = ["mariadb", f"--defaults-file={self.home}/my.cnf", "-uroot", "-Ne", statements]
@@ -71,7 +98,7 @@ class Group(bare_postgresql.Group):
 
     def _create(self, first: Node) -> None:
         for node in self:
-            (node.home / "my.cnf").write_text(CONFIGURATION.format(home=node.home))
+            node.configure()
         first.shell("mariadb-install-db --defaults-file=$PWD/my.cnf --user=mysql --skip-test-db")
         first.shell("install -d -o mysql data/app; rm -rf data/sys")
 

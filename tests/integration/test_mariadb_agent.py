@@ -85,14 +85,14 @@ def test_a_standby_applies_its_relay_log_before_it_takes_writes(pair):
     old.start()
 
 
-@pytest.mark.parametrize("how", ["crash", "by hand"])
+@pytest.mark.parametrize("how", ["power cut", "by hand"])
 def test_a_standby_that_has_lost_its_relay_log_is_not_promoted(pair, how):
     primary, standby = pair.roles
     standby.sql("STOP SLAVE SQL_THREAD", unseen=True)
     write_unseen(pair)
     primary.crash()
-    if how == "crash":
-        standby.crash()
+    if how == "power cut":
+        standby.lose_power()
         standby.start()
     else:
         standby.sql("STOP SLAVE; START SLAVE", unseen=True)

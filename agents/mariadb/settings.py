@@ -1,0 +1,47 @@
+"""Names the conditions of the promise, and finds those that a running server breaks (sans-I/O)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+WAITING: Final = {
+    "rpl_semi_sync_master_timeout": str(10**12),
+    "rpl_semi_sync_master_wait_point": "AFTER_SYNC",
+    "rpl_semi_sync_master_wait_no_slave": "1",
+}
+"""With these, the server never gives up waiting for a standby, and shows nobody a commit that is not confirmed."""
+FLUSH: Final = "innodb_flush_log_at_trx_commit"
+FLUSH_TWICE: Final = "3"
+"""With this value of FLUSH, a crash recovery cannot mistake a finished commit for one that still waited."""
+DURABLE: Final = {"sync_binlog": "1", FLUSH: "1", "gtid_strict_mode": "1", "binlog_format": "ROW"}
+"""The keeper sets these back."""
+MARKED_EVENTS: Final = "replicate_events_marked_for_skip"
+_REPLICA_FILTERS: Final = (
+    *("Do_DB", "Ignore_DB", "Do_Table", "Ignore_Table", "Wild_Do_Table", "Wild_Ignore_Table", "Rewrite_DB"),
+    *("Ignore_Server_Ids", "Do_Domain_Ids", "Ignore_Domain_Ids"),
+)
+
+
+def lowered(values: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables of DURABLE that have a weaker value, with that value."""
+    found = {name: values[name] for name, wanted in DURABLE.items() if values[name] != wanted}
+    return {name: value for name, value in found.items() if (name, value) != (FLUSH, FLUSH_TWICE)}
+
+
+def replica_filters(values: Mapping[str, str], replica: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings with which a standby leaves transactions out. `replica`: the row of SHOW SLAVE STATUS."""
+    found = {f"replicate_{name.lower()}": replica.get(f"Replicate_{name}", "") for name in _REPLICA_FILTERS}
+    found[MARKED_EVENTS] = "" if values[MARKED_EVENTS] == "REPLICATE" else values[MARKED_EVENTS]
+    return {name: value for name, value in found.items() if value}
+
+
+def log_filters(status: list[dict[str, str]]) -> dict[str, str]:
+    """Return the settings with which the binary log lacks transactions. `status`: the rows of SHOW MASTER STATUS."""
+    if not status:
+        return {"log_bin": "OFF"}  # The server gives its log up if it cannot begin a new file.
+    return {name.lower(): status[0][name] for name in ("Binlog_Do_DB", "Binlog_Ignore_DB") if status[0][name]}
+
+
+def text_of(found: Mapping[str, str]) -> str:
+    return ", ".join(f"{name}={value}" for name, value in found.items())
