@@ -35,7 +35,7 @@ from agents.private_parameters import PrivateParameters
 from agents.process import Ended, run_process
 from agents.remains import Remains, mark_for
 from agents.shutdown_order import ShutdownOrder
-from agents.stonith import StonithConvention
+from agents.stonith import Sessions, StonithConvention
 from agents.systemd import SystemdConvention
 from agents.types import RELEASED, AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from agents.unmounted import unmounted
@@ -94,6 +94,7 @@ class Runner:
             Standard.HEARTBEAT: HeartbeatConvention(self.paths, base),
         }
         self._slots = {recurring: asyncio.Semaphore(MAX_AT_ONCE) for recurring in (False, True)}
+        self._sessions = Sessions()
         self._shutdown_order = None if ledger is None else ShutdownOrder(base)
         # Agents keep their state files here. After a boot the folder does not exist yet.
         with contextlib.suppress(OSError):
@@ -132,7 +133,8 @@ class Runner:
         if isinstance(prepared, OperationResult):
             return prepared
         if operation.agent.standard == Standard.STONITH:
-            return await self._until_settled(convention, operation, prepared)
+            async with self._sessions.turn(operation):
+                return await self._until_settled(convention, operation, prepared)
         if self._shutdown_order is not None:
             await self._shutdown_order.prepare(operation)
         # A dead disk can block all monitors at once. The stops that follow must not wait for them.

@@ -14,8 +14,10 @@ runs these.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import re
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -42,6 +44,8 @@ We set our own program.
 """
 SELF_FENCING: Final = "fence_watchdog"
 """Fence agent that represents the nodes' own watchdogs. Pacemaker's program of this name refuses every action."""
+ROUTINE: Final = "VIGIL_ROUTINE_QUESTION"
+"""Environment variable that marks a question to a device which no fencing waits for."""
 _PRINTS: Final = frozenset(("list", "metadata", "meta-data"))
 """Actions whose output is read."""
 _OURS: Final = ("pcmk_", "CRM_meta_", "crm_feature_set", "stonith-timeout", "provides")
@@ -57,6 +61,33 @@ def options_text(action: str, parameters: Mapping[str, str]) -> bytes:
 def _for_agent(parameters: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters without those that are meant for the cluster, such as `pcmk_*`."""
     return {name: value for name, value in parameters.items() if name != "action" and not name.startswith(_OURS)}
+
+
+class Sessions:
+    """Lets the monitors of a device and routine questions to it take turns on this node.
+
+    Many devices permit only one session, and a question must not make a monitor fail. A fencing waits for neither.
+    """
+
+    def __init__(self) -> None:
+        self._open: dict[asyncio.Event, tuple[str, bool]] = {}
+
+    @contextlib.asynccontextmanager
+    async def turn(self, operation: Operation) -> AsyncIterator[None]:
+        is_question = ROUTINE in operation.environment
+        if not is_question and operation.action not in ("start", "monitor"):
+            yield
+            return
+        earlier = [ended for ended, kind in self._open.items() if kind == (operation.resource, not is_question)]
+        own = asyncio.Event()
+        self._open[own] = operation.resource, is_question
+        try:
+            for ended in earlier:
+                await ended.wait()
+            yield
+        finally:
+            del self._open[own]
+            own.set()
 
 
 class StonithConvention:

@@ -25,6 +25,9 @@ The fencer never confirms a guess. A request that no device can carry out fails,
 has switched off, and the node's heartbeats. A contradiction is a failure. An operator's word (`confirm`) counts like a
 device's.
 
+A device that has said "off" about the living target is not used (`fencing.power_reports`). A guest may also have moved
+since its host was last asked. So a host that finds its guest off already gets no `on`, and all other ways come first.
+
 This module has no clock, randomness or processes: `now_ms` and `epoch_s` are parameters, and effects are results.
 """
 
@@ -38,11 +41,12 @@ from typing import Final
 from agents.stonith import SELF_FENCING
 from agents.types import ExecStatus, Operation, OperationResult
 from fencing import power, sbd
-from fencing.devices import Device, HostCheck
+from fencing.devices import STATUS_OFF, STATUS_ON, Device, HostCheck
 from fencing.due import DueOn, DueOns
 from fencing.history import HISTORY_LIMIT, History
 from fencing.jobs import Call, DeviceCalls, Job
 from fencing.plan import WATCHDOG, Round, divided, may_reset_itself, repeated, rounds_for
+from fencing.power_reports import PowerReports, Said, discredited, said_in_words
 from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
@@ -57,12 +61,10 @@ from fencing.types import (
     SetTimer,
 )
 
-__all__ = ("HISTORY_LIMIT", "LIST_VALID_MS", "WATCHDOG", "Fencer", "parse_list")
+__all__ = ("HISTORY_LIMIT", "LIST_VALID_MS", "STATUS_OFF", "STATUS_ON", "WATCHDOG", "Fencer", "parse_list")
 
 ASK_TIMEOUT_MS: Final = 20_000
 """Time limit for `list` and `status`, unless the device has its own."""
-STATUS_ON: Final = 0
-STATUS_OFF: Final = 2
 HOPELESS: Final = frozenset((ExecStatus.NOT_INSTALLED, ExecStatus.NOT_CONNECTED, ExecStatus.NO_SECRETS))
 """Results after which another attempt on the same member would fail, too."""
 BY_HAND: Final = "meatware"
@@ -88,6 +90,8 @@ class Fencer:
         """The fencing history of all members."""
         self.due = DueOns(self.past)
         """The `on`s that any member still owes."""
+        self.reports = PowerReports()
+        """What the devices have said about living members."""
         self._node = node
         self._members: tuple[str, ...] = (node,)
         self._met: set[str] = set()
@@ -139,6 +143,7 @@ class Fencer:
         self._levels = tuple(levels)
         self._attributes = attributes or {}
         self._reach.forget_changed(before, self._devices)
+        self.reports.configure(self._devices.values(), self._levels, self._attributes)
 
     def on_members(self, others: Iterable[str], running: Mapping[str, str]) -> None:
         """Set the other members that can run agents now.
@@ -430,8 +435,31 @@ class Fencer:
             job.target,
         )
         job.errors += problems
+        rounds = [each for each in rounds if self._is_credible(job, each)]
         job.rounds = deque(repeated([each for each in rounds if each.steps], lambda name: self._width(name, job)))
         return self._begin_round(job, now_ms, epoch_s)
+
+    def _discredited(self, job: Job, round_: Round) -> list[str]:
+        devices = [self._devices[step.device] for step in round_.steps if step.device in self._devices]
+        return discredited(devices, [each.id for each in devices if self.reports.said(each.id, job.target) is Said.OFF])
+
+    def _is_credible(self, job: Job, round_: Round) -> bool:
+        """Return whether a round may be tried. Note the reason if it may not.
+
+        A guest may have returned to its host. An `off` does no harm there, and its answer tells.
+        """
+        names = self._discredited(job, round_)
+        hosts = [self._devices[name] for name in names if self._devices[name].sees_one_host]
+        divides = job.target != self._node and all(
+            each.can_divide_reboot and each.switches_on_again and each.reboot_method == power.ON_OFF for each in hosts
+        )
+        only_off = all(
+            step.action is FenceAction.OFF or (step.action is FenceAction.REBOOT and divides) for step in round_.steps
+        )
+        if not names or (len(hosts) == len(names) and only_off):
+            return True
+        job.errors += (said_in_words(name, job.target, Said.OFF) for name in names)
+        return False
 
     def _width(self, device: str, job: Job) -> int:
         return len(self.hands(self._devices[device], job.target, job.action))
@@ -444,6 +472,9 @@ class Fencer:
         if not job.rounds and self_fencing and not job.watchdog:
             job.watchdog = True
             return [AskWatchdog(job.identity, job.target)]
+        if not job.rounds and job.last_resort is not None:
+            (job.current, job.by), job.last_resort = job.last_resort, None
+            return self._prove(job, now_ms, epoch_s)
         if not job.rounds:
             reason = "; ".join(dict.fromkeys(job.errors))
             if not self._devices:
@@ -459,6 +490,7 @@ class Fencer:
         job.unfenced = (job.target, FenceAction.ON) in self._jobs and job.action is not FenceAction.ON
         job.overtaken = False
         job.by.clear()
+        job.found_off.clear()
         if not job.delayed:
             job.delayed = True
             first = self._devices.get(job.current.steps[0].device)
@@ -514,10 +546,12 @@ class Fencer:
         assert job.current is not None
         if result.ok:
             job.by.append(call.on)
+            if self._has_found_off(job, call, result):
+                job.found_off.add(call.device)
             job.position, job.tries = job.position + 1, 0
             if job.position < len(job.current.steps):
                 return self._step(job, now_ms, epoch_s)
-            return self._prove(job, now_ms, epoch_s)
+            return self._round_ended(job, now_ms, epoch_s)
         device = self._devices.get(call.device)
         tries = device.rule(_limited_as(job, call.action)).retries if device is not None else 1
         if job.tries < tries and now_ms < job.step_deadline_ms and result.status not in HOPELESS:
@@ -529,6 +563,36 @@ class Fencer:
             look = Call(switch.id, "look", "status", job, job.target, call.on)
             return self._call(look, switch, _asking_ms(switch, "status"))
         return self._begin_round(job, now_ms, epoch_s)
+
+    def _has_found_off(self, job: Job, call: Call, result: OperationResult) -> bool:
+        """Return whether a host has reported success without ending its guest."""
+        device = self._devices.get(call.device)
+        if device is None or not device.sees_one_host or call.action != FenceAction.OFF:
+            return False
+        if self.reports.said(device.id, job.target) is Said.OFF:
+            return power.SWITCHED_OFF not in result.stdout
+        return power.WAS_OFF in result.stdout
+
+    def _round_ended(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
+        """Go on after all devices of a round have reported success. A guest that was off may run on another host."""
+        assert job.current is not None and job.rounds is not None
+        # An `on` could start a second copy of the guest.
+        after = tuple(step for step in job.current.after if step.device not in job.found_off)
+        ended = job.current = replace(job.current, after=after)
+        devices = [self._devices[step.device] for step in ended.steps if step.device in self._devices]
+        if not job.found_off or any(each.fences and each.id not in job.found_off for each in devices):
+            return self._prove(job, now_ms, epoch_s)
+        job.rounds = deque(each for each in job.rounds if each.name != ended.name)
+        if names := self._discredited(job, ended):
+            job.errors += (said_in_words(name, job.target, Said.OFF) for name in names)
+        else:
+            job.last_resort = job.last_resort or (ended, list(job.by))
+            job.rounds = deque(each for each in job.rounds if not self._needs_a_person(each))
+        return self._begin_round(job, now_ms, epoch_s)
+
+    def _needs_a_person(self, round_: Round) -> bool:
+        devices = (self._devices.get(step.device) for step in round_.steps)
+        return any(device is not None and device.agent.type == BY_HAND for device in devices)
 
     def _prove(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         """Check whether the target is really off, after all devices of the round have reported success."""

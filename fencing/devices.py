@@ -28,6 +28,9 @@ from agents.types import AgentId
 from fencing import power, sbd
 from fencing.types import FenceAction
 
+STATUS_ON: Final = 0
+STATUS_OFF: Final = 2
+"""Exit codes of `status` (FenceAgentAPI)."""
 DEFAULT_TIMEOUT_MS: Final = 60_000
 DEFAULT_RETRIES: Final = 2
 """Maximum number of attempts of an action, within its time limit."""
@@ -163,6 +166,18 @@ class Device:
         return (
             self.fences and "status" in self.abilities.actions and name.startswith("fence_") and name != "fence_legacy"
         )
+
+    @property
+    def reports_power(self) -> bool:
+        """Whether `status` says "on" about each living node, if the device is right (`fencing.power_reports`)."""
+        real = self.agent.type not in POWERLESS and self.agent.type not in sbd.AGENTS
+        plain = self.rule("status").name == "status" and not self.abilities.on_target
+        return real and plain and self.tells_state and self.ends_life
+
+    @property
+    def sees_one_host(self) -> bool:
+        """Whether the device says "off" about a guest that runs on another host."""
+        return self.agent.type in power.OF_ONE_HOST
 
     @property
     def reboot_method(self) -> str:

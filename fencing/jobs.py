@@ -61,6 +61,10 @@ class Job:
     """Whether a request to unfence the target has begun since this round began."""
     overtaken: bool = False
     """Whether any node was unfenced since this round began."""
+    found_off: set[str] = field(default_factory=set)
+    """The devices of this round that see one host, and have found nothing to switch off there."""
+    last_resort: tuple[Round, list[str]] | None = None
+    """A round that has found the target off on its hosts, with `by`. It counts if no other way succeeds."""
     stays_off: bool = False
     """Whether somebody has asked for the target to be off during this reboot."""
 

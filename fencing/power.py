@@ -47,6 +47,14 @@ SWITCHES: Final = frozenset(
 )
 """Agents whose `off` and `on` switch a server, an outlet or a virtual machine."""
 
+OF_ONE_HOST: Final = frozenset(("fence_virsh", "fence_vbox"))
+"""Agents that see the guests of one host. They say "off" about a guest that has moved to another one."""
+OF_NAMED_HOSTS: Final = OF_ONE_HOST | {"fence_vigil_libvirt"}
+"""Agents that lose a guest if it moves to a host which their parameters do not name."""
+WAS_OFF: Final = "Success: Already OFF"
+SWITCHED_OFF: Final = "Success: Powered OFF"
+"""What agents of the common library print after `off`. tests/integration/test_fence_agents_real.py holds that."""
+
 _NO_SWITCHES: Final = frozenset(("fence_aws_vpc_net", "fence_kdump", "fence_crosslink"))
 """Agents that leave the power alone, whatever their parameters say."""
 _BY_NETWORK: Final = frozenset(("network_fencing", "network-fencing"))

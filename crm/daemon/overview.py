@@ -96,6 +96,7 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
             "pending": controller.describe()["fencing"],
             "history": node.fencing.history(),
             "on_due": node.fencing.switching_on.described(),
+            "wrong_devices": node.fencing.questions.described(),
         },
         "cib": {
             "kept_aside": [[str(path), why] for path, why in node.cib.store.kept_aside()],

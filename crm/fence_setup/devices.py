@@ -15,6 +15,7 @@ from fencing.cluster.configuration import FenceConfiguration
 from fencing.cluster.review import out_of_reach
 from fencing.core import STATUS_OFF
 from fencing.devices import Device
+from fencing.libvirt_hosts import addresses
 from fencing.plug.agent import POWER_WAIT_S
 from fencing.plug.firmware import plain_mac
 
@@ -23,7 +24,18 @@ if TYPE_CHECKING:
 
 WITNESSES: Final = 2
 """Number of other nodes that ask each device."""
-OWN_PARAMETERS: Final = ("ip", "ipport", "plug", "port", "outlet", "mac", "action", "pcmk_host_list", "pcmk_host_map")
+OWN_PARAMETERS: Final = (
+    "ip",
+    "ipport",
+    "hosts",
+    "plug",
+    "port",
+    "outlet",
+    "mac",
+    "action",
+    "pcmk_host_list",
+    "pcmk_host_map",
+)
 """Parameters that differ by node, so no option may set them."""
 Parameters = Mapping[str, str]
 
@@ -65,13 +77,20 @@ def plan(
         identity = own.id if own else free_id(taken, f"fence-{node}", f"fence-{node}-{way.name}")
         if own is None or _revealed(target, own) != parameters:
             text = f"{'Change' if own else 'Add'} the device {identity}: {request.places[node]} switches {node} off."
-            statements.append(Statement(text, device(identity, way.agent, _keeping_secrets(target, own, parameters))))
+            statements.append(
+                Statement(text, device(identity, way.agent_for(parameters), _keeping_secrets(target, own, parameters)))
+            )
     if statements and (way is PLUG or way in CONTROLLERS):
         warnings.append(
             "a device that loses power together with its node cannot confirm the fencing. "
             "The services then wait until you type:  crm node clearstate NODE"
         )
-    trials = tuple(Trial(node, way.agent, parameters) for node, parameters in wanted.items())
+    if statements and way.roaming and (fixed := [node for node, each in wanted.items() if "hosts" not in each]):
+        warnings.append(
+            f"only one host is named for {', '.join(fixed)}. A guest that moves to another host cannot be fenced. "
+            f"If it may move, name all hosts:  {fixed[0]}=HOST,HOST/{wanted[fixed[0]][way.part]}"
+        )
+    trials = tuple(Trial(node, way.agent_for(parameters), parameters) for node, parameters in wanted.items())
     usual = way is PLUG and all("power_wait" not in each for each in wanted.values())
     return Plan((), trials, tuple(statements), tuple(warnings), POWER_WAIT_S if usual else None)
 
@@ -101,9 +120,8 @@ def _of_request(site: Site, request: Request, present: FenceConfiguration) -> It
 
 def _own(present: FenceConfiguration, way: Way, node: str) -> Device | None:
     """Return the device of this kind that is for this node alone."""
-    return next(
-        (each for each in present.devices if each.agent.type == way.agent and each.hosts == {node.lower()}), None
-    )
+    agents = way.agent, way.roaming
+    return next((each for each in present.devices if each.agent.type in agents and each.hosts == {node.lower()}), None)
 
 
 def _parameters(
@@ -138,7 +156,8 @@ def _keeping_secrets(target: Target, own: Device | None, parameters: Parameters)
 
 
 def _probe(target: Target, way: Way, on: str, parameters: Parameters, action: str) -> dict[str, Any]:
-    return dict(target.call("fencing.probe", node=on, agent=way.agent, parameters=parameters, action=action))
+    agent = way.agent_for(parameters)
+    return dict(target.call("fencing.probe", node=on, agent=agent, parameters=parameters, action=action))
 
 
 def _ask(target: Target, site: Site, way: Way, node: str, parameters: Parameters) -> dict[str, Any]:
@@ -147,13 +166,17 @@ def _ask(target: Target, site: Site, way: Way, node: str, parameters: Parameters
     for on in witnesses:
         answer = _probe(target, way, on, parameters, "describe" if way is PLUG else "monitor")
         if not answer["ok"]:
-            hint = ". To accept any certificate, add the option ssl_insecure=1" if "SSL" in answer["text"] else ""
+            # fence_pve says only "Connection failed" about a certificate that it does not trust.
+            by_certificate = "SSL" in answer["text"] or (way.agent == "fence_pve" and "ssl_insecure" not in parameters)
+            hint = ". To accept any certificate, add the option ssl_insecure=1" if by_certificate else ""
             raise ValueError(f"asked from {on}, {answer['text']}{hint}")
     state = _probe(target, way, witnesses[0], parameters, "status")
     if state["rc"] == STATUS_OFF:
-        raise ValueError(f"its device is off although {node} runs, so it belongs to another machine")
+        hint = ", or the guest runs on a host that is not named" if way.roaming else ""
+        raise ValueError(f"its device is off although {node} runs, so it belongs to another machine{hint}")
     if not state["ok"]:
-        raise ValueError(f"{parameters['ip']} does not know the state of {parameters.get('plug', 'its machine')}")
+        box = parameters.get("hosts") or parameters["ip"]
+        raise ValueError(f"{box} does not know the state of {parameters.get('plug', 'its machine')}")
     return json.loads(answer["output"]) if way is PLUG else {}
 
 
@@ -161,8 +184,9 @@ def _shared(devices: Mapping[str, Parameters]) -> Iterator[str]:
     """Yield a problem for nodes that have the same device. A plug is recognised also under two names."""
     nodes: dict[tuple[object, ...], list[str]] = {}
     for node, each in devices.items():
-        box = each.get("mac") or (each.get("ip", node), each.get("ipport"))
-        nodes.setdefault((box, each.get("plug"), each.get("outlet", "1")), []).append(node)
+        for place in addresses(each["hosts"]).values() if "hosts" in each else (each,):
+            box = each.get("mac") or (place.get("ip", node), place.get("ipport"))
+            nodes.setdefault((box, each.get("plug"), each.get("outlet", "1")), []).append(node)
     for names in nodes.values():
         if len(names) > 1:
             yield (

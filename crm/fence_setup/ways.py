@@ -9,6 +9,7 @@ from typing import Final
 
 from crm.api import errors
 from crm.verbs.problems import VerbError
+from fencing.libvirt_hosts import NAME as ROAMING
 
 MAX_PORT: Final = 65_535
 _PLACE: Final = re.compile(
@@ -30,7 +31,7 @@ class Way:
     """A way to fence.
 
     `place`: how a person names the device of one node. `part`: the agent's parameter for what follows the slash in it.
-    `takes`: the fields of `Request` that it uses.
+    `takes`: the fields of `Request` that it uses. `roaming`: the agent for a place with several hosts.
     """
 
     name: str
@@ -40,14 +41,23 @@ class Way:
     part: str = ""
     fixed: Mapping[str, str] = field(default_factory=dict)
     takes: tuple[str, ...] = ("user", "password", "options")
+    roaming: str = ""
 
     @property
     def has_devices(self) -> bool:
         """Whether each node has a device of its own."""
         return bool(self.place)
 
+    def agent_for(self, parameters: Mapping[str, str]) -> str:
+        return self.roaming if self.roaming and "hosts" in parameters else self.agent
+
     def parameters(self, place: str) -> dict[str, str]:
         """Return the agent's parameters for a place. Raise ValueError with the expected form."""
+        hosts, slash, guest = place.partition("/")
+        if self.roaming and "," in hosts:
+            each = [self.parameters(host + slash + guest) for host in hosts.split(",")]
+            names = ",".join(dict.fromkeys(hosts.lower().split(",")))
+            return {"hosts": names, self.part: each[0][self.part]}
         found = _PLACE.fullmatch(place) if place.isprintable() else None
         part = (found and found["part"]) or ""
         fits = re.fullmatch({"": "", "outlet": "([1-9][0-9]?)?", "plug": r"\S.*"}[self.part], part)
@@ -69,8 +79,9 @@ CONTROLLERS: Final = (
     Way("redfish", "Management controllers, by Redfish", "fence_redfish", "ADDRESS"),
 )
 HYPERVISORS: Final = (
-    Way("libvirt", "Virtual machines of libvirt", "fence_virsh", "HOST/GUEST", "plug"),
-    Way("proxmox", "Virtual machines of Proxmox", "fence_pve", "HOST/VMID", "plug"),
+    Way("libvirt", "Virtual machines of libvirt", "fence_virsh", "HOST[,HOST...]/GUEST", "plug", roaming=ROAMING),
+    # fence_pve(8): with pve_node_auto, the agent finds the host on which the machine runs now.
+    Way("proxmox", "Virtual machines of Proxmox", "fence_pve", "HOST/VMID", "plug", {"pve_node_auto": "1"}),
     Way("vmware", "Virtual machines of VMware vCenter", "fence_vmware_rest", "HOST/GUEST", "plug", {"ssl": "1"}),
 )
 WAYS: Final = {way.name: way for way in (PLUG, WATCHDOG, *CONTROLLERS, *HYPERVISORS, DISK)}

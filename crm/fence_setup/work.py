@@ -45,7 +45,7 @@ def warning(target: Target, plan: Plan) -> str:
     running = sorted({name for node in nodes for name in fencing.affected(target, node)} - devices)
     texts = [f"The test restarts {', then '.join(nodes)} as a power cut does."]
     texts += [f"That interrupts {', '.join(running)}, at worst until the node is back."] if running else []
-    if any("ip" in each.parameters for each in plan.trials):
+    if any(each.parameters.keys() & {"ip", "hosts"} for each in plan.trials):
         texts.append("If the devices are swapped, it hits another node, perhaps this one; then repeat the set-up.")
     return " ".join(texts)
 

@@ -61,7 +61,8 @@ class _Groups:
 def _reason(stage: Stage, explanation: Explanation, part: str) -> str:
     rsc = explanation.resource(part)
     if held := sorted({node.name for node in rsc.active_nodes} & stage.unfenced):
-        return f"{part} may still run on {held[0]}, and no device can fence {held[0]}"
+        wrong = "; ".join(stage.survey.known.wrong_about(held[0]))
+        return f"{part} may still run on {held[0]}, and no device can fence {held[0]}" + (wrong and f" ({wrong})")
     if not explanation.state.quorate and explanation.state.options.no_quorum_policy != "ignore":
         return f"the rest of the cluster ({', '.join(sorted(stage.nodes))}) has no quorum"
     if any(leaf.failure_ignored or (leaf.failed and not leaf.managed) for leaf in rsc.leaves()):

@@ -60,7 +60,10 @@ class Survey:
                     failures.setdefault(name, {}).setdefault(member, "its resource has failed")
         hosts = {name: found for name, found in self.known.hosts.items() if name in same}
         deaf = {name: found for name, found in self.known.deaf.items() if name in same}
-        return replace(self, known=replace(self.known, hosts=hosts, failures=failures, tested=tested, deaf=deaf))
+        says_off = {name: found for name, found in self.known.says_off.items() if name in same}
+        cannot_tell = {name: found for name, found in self.known.cannot_tell.items() if name in same}
+        known = replace(self.known, hosts=hosts, failures=failures, tested=tested, deaf=deaf)
+        return replace(self, known=replace(known, says_off=says_off, cannot_tell=cannot_tell))
 
 
 NO_SURVEY: Final = Survey()

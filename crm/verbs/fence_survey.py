@@ -50,6 +50,8 @@ def survey(target: Target, document: _Element, *, trust_monitors: bool = False) 
     results = _tests(target, trust_monitors) if configuration.enabled and configuration.devices else {}
     tested = {name: frozenset(on for on, failure in each.items() if not failure) for name, each in results.items()}
     failures = {name: {on: failure for on, failure in each.items() if failure} for name, each in results.items()}
+    if results and not trust_monitors:  # The test has also asked the devices about their nodes.
+        answer = target.call("fencing.devices")
     known = Known(
         hosts=_hosts(target, configuration, answer["devices"], tested),
         failures=failures,
@@ -57,6 +59,8 @@ def survey(target: Target, document: _Element, *, trust_monitors: bool = False) 
         deaf=_deaf(configuration, members),
         watchdog_ms=_watchdogs(target, configuration, members),
         deadtime_ms=membership.get("deadtime_ms") or _deadtime_ms(),
+        says_off=answer.get("says_off", {}),
+        cannot_tell=answer.get("cannot_tell", {}),
     )
     return Survey(known, registered, configuration.devices, frozenset(members))
 

@@ -13,7 +13,7 @@ attribute, and not before.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, cast
 
@@ -27,6 +27,7 @@ from crm.cib.rules import Context, passes
 from crm.cib.settings import Reader
 from crm.cib.states import State, last_known_state
 from crm.controller import properties
+from crm.controller.durations import duration_ms
 from fencing import topology
 from fencing.cluster.owners import with_owner
 from fencing.devices import AgentAbilities, Device, Problem, read
@@ -57,6 +58,8 @@ class FenceConfiguration:
     action: FenceAction = FenceAction.REBOOT
     watchdog_ms: int = 0
     """The configured time for fencing by watchdogs; 0 if the cluster derives it."""
+    monitor_ms: Mapping[str, int] = field(default_factory=dict)
+    """The interval of each device's monitor; 0 for none."""
 
     @property
     def members(self) -> frozenset[str]:
@@ -129,7 +132,18 @@ def read_configuration(
         remotes=remotes,
         enabled=settings.option("fencing-enabled").is_true,
         action=FenceAction(settings.option("fencing-action").word),
+        monitor_ms=monitor_intervals(inventory.fence_devices, settings),
     )
+
+
+def monitor_intervals(primitives: Iterable[etree._Element], settings: Reader) -> dict[str, int]:
+    """Return the shortest interval of each primitive's monitors, including those of its template; 0 for none."""
+    found = {}
+    for primitive in primitives:
+        operations = [*primitive.iter("op"), *settings.definition(primitive).iter("op")]
+        intervals = [duration_ms(each.get("interval"), 0) for each in operations if each.get("name") == "monitor"]
+        found[primitive.get("id", "")] = min((interval for interval in intervals if interval), default=0)
+    return found
 
 
 def where_running(document: etree._Element) -> dict[str, str]:

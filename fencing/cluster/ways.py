@@ -21,6 +21,7 @@ from enum import StrEnum
 from fencing.cluster.configuration import FenceConfiguration
 from fencing.devices import Device
 from fencing.plan import WATCHDOG, Round, may_reset_itself, repeated, rounds_for
+from fencing.power_reports import Said, discredited, said_in_words
 from fencing.topology import levels_for
 
 
@@ -32,6 +33,8 @@ class Known:
     - `failures`: by device, the members from which it does not work, with the reason
     - `tested`: by device, the members from which it has just answered
     - `deaf`: by device, the members on which no watcher (`vigil-sbd`) reads its messages
+    - `says_off`: by device, the nodes that it has called off while they ran
+    - `cannot_tell`: by device, the guests that its hosts do not know
     - `watchdog_ms`: by node, the time in which its watchdog resets it; 0 if the others cannot rely on that
     """
 
@@ -41,6 +44,13 @@ class Known:
     deaf: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     watchdog_ms: Mapping[str, int] = field(default_factory=dict)
     deadtime_ms: int | None = None
+    says_off: Mapping[str, Collection[str]] = field(default_factory=dict)
+    cannot_tell: Mapping[str, Collection[str]] = field(default_factory=dict)
+
+    def wrong_about(self, name: str) -> list[str]:
+        """Return the sentences about the devices that were wrong about this node while it ran."""
+        kinds = ((Said.OFF, self.says_off), (Said.UNKNOWN, self.cannot_tell))
+        return [said_in_words(each, name, said) for said, found in kinds for each in found if name in found[each]]
 
 
 class Kind(StrEnum):
@@ -117,11 +127,13 @@ def ways_to_fence(
     def obstacle(device: Device) -> str:
         return _obstacle(device, name, survivors, known)
 
+    says_off = [device for device, nodes in known.says_off.items() if name in nodes]
     means: list[Way] = []
     obstacles: list[str] = []
     for each in rounds:
         used = [devices[step.device] for step in each.steps]
-        if found := list(filter(None, map(obstacle, used))):
+        wrong = [said_in_words(each, name, Said.OFF) for each in discredited(used, says_off)]
+        if found := [*filter(None, map(obstacle, used)), *wrong]:
             obstacles += found
         else:
             means.append(_way(Kind.LEVEL if levels else Kind.DEVICE, each, used, survivors, known, delay_ms))
@@ -164,6 +176,8 @@ def _obstacle(device: Device, name: str, survivors: frozenset[str], known: Known
     """Return why the survivors cannot fence the node with this device; "" if they can."""
     if name in known.deaf.get(device.id, ()):
         return f"nothing on {name} reads the messages of {device.id}"
+    if name in known.cannot_tell.get(device.id, ()):
+        return said_in_words(device.id, name, Said.UNKNOWN)
     failures, allowed = known.failures.get(device.id, {}), sorted(survivors - device.barred)
     if not allowed or any(member not in failures for member in allowed):
         return ""

@@ -12,6 +12,7 @@ import pytest
 from fence_endpoints import Plugs
 from fence_room import Room, device
 
+from fencing import power
 from fencing.devices import Device
 from fencing.topology import Level
 
@@ -81,6 +82,29 @@ def test_a_hypervisor_over_ssh_is_asked_for_its_guests_and_resets_one(plugs: Plu
 
     assert answer.confirmed, (answer.text, room.results)
     assert plugs.journal == ["off n2", "on n2"]
+
+
+def test_a_host_that_has_lost_its_guest_does_not_start_it(plugs: Plugs) -> None:
+    with endpoints.hypervisor(plugs) as access:
+        room = Room([device("host", "fence_virsh", pcmk_host_list="n2", **access)])
+        room.fence("n2", "off")
+        room.fence("n2")
+
+    assert plugs.journal == ["off n2"]
+    assert [result.stdout.strip() for _, _, result in room.results] == [power.SWITCHED_OFF, power.WAS_OFF]
+
+
+def test_a_guest_is_reset_on_whichever_host_it_runs(plugs: Plugs, tmp_path: Path) -> None:
+    former = Plugs(tmp_path / "former", "n1")
+    with endpoints.hypervisor(former) as first, endpoints.hypervisor(plugs) as second:
+        hosts = ",".join(f"127.0.0.1:{each.pop('ipport')}" for each in (first, second))
+        keys = f"{first['ssh_options']} -i {second['identity_file']}"
+        login = {"username": first["username"], "identity_file": first["identity_file"], "ssh_options": keys}
+        room = Room([device("hosts", "fence_vigil_libvirt", hosts=hosts, pcmk_host_list="n2", **login)])
+        answer = room.fence("n2")
+
+    assert answer.confirmed, (answer.text, room.results)
+    assert (former.journal, plugs.journal) == ([], ["off n2", "on n2"])
 
 
 def test_where_the_first_level_fails_the_second_is_used(plugs: Plugs) -> None:

@@ -16,14 +16,14 @@ import asyncio
 import contextlib
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from lxml import etree
 
 from agents.runner import Runner
-from agents.stonith import SELF_FENCING
+from agents.stonith import ROUTINE, SELF_FENCING
 from agents.types import ExecStatus, Operation, OperationResult
 from crm.api import errors
 from crm.api.errors import ApiError
@@ -36,6 +36,7 @@ from crm.daemon.fencing import device_tests
 from crm.daemon.fencing.agents import CURIOSITY_S, FenceAgents
 from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
+from crm.daemon.fencing.power_questions import PowerQuestions
 from crm.daemon.fencing.runs import STOPPED, Hands
 from crm.daemon.fencing.shared_history import EXCHANGE_LIMIT_S, FenceNews
 from crm.daemon.fencing.storage import Storage
@@ -46,7 +47,7 @@ from crm.daemon.tasks import Tasks
 from fencing.budget import Budget
 from fencing.cluster.configuration import FenceConfiguration, read_configuration, where_running
 from fencing.cluster.registered import Registered
-from fencing.core import ENVIRONMENT, STATUS_OFF, STATUS_ON, Fencer
+from fencing.core import ASK_TIMEOUT_MS, ENVIRONMENT, STATUS_OFF, STATUS_ON, Fencer
 from fencing.devices import Device
 from fencing.types import (
     Answer,
@@ -136,6 +137,7 @@ class Fencing:
         )
         self.switching_on = SwitchingOn(host, self.core, self.news, peers, self._tasks, self.members, self._switch_on)
         self.storage = Storage(host, self.ask, self.news, peers, self._look)
+        self.questions = PowerQuestions(host, self.core, peers, self._tasks, self._ask_in_turn)
         self._testing = asyncio.Lock()
         self._last_remote = 0
         self._last_question = 0
@@ -193,6 +195,8 @@ class Fencing:
         self._known = known
         self.core.configure(known.devices, known.levels, known.attributes)
         self.core.watchdog = known.watchdog
+        # Until its metadata are known, any agent seems to report power.
+        self.questions.on_configuration(replace(known, devices=tuple(d for d in known.devices if d.agent in able)))
         self.watchdogs.on_configuration(document, known.members)
         self.budget.shots = properties.setting(document, "fencing-budget").number
         self.budget.window_ms = properties.setting(document, "fencing-budget-window").ms
@@ -207,8 +211,10 @@ class Fencing:
 
     def on_joined(self) -> None:
         """Meet the members of a view, and check the storage. Requests may come before the view allows any change."""
-        if self.news.meet() and self.registered:
-            self._tasks.start(self._tell_newcomers())
+        if self.news.meet():
+            self.questions.tell_newcomers()
+            if self.registered:
+                self._tasks.start(self._tell_newcomers())
         self._look()
 
     def on_view(self, view: View) -> None:
@@ -296,16 +302,18 @@ class Fencing:
         if not hands:
             who = f"not be used by {on}" if on else "be used by no member that is there"
             return OperationResult(1, ExecStatus.NOT_CONNECTED, f"{device.id} may {who}")
-        rule = device.rule(action)
-        operation = Operation(
-            device.agent,
-            rule.name,
-            device.id,
-            device.options(action, target),
-            timeout_ms=limit_ms or device.timeout_ms(action, self._known.timeout_ms),
-            environment=ENVIRONMENT,
-        )
-        return await self._run_agent(hands[0], operation)
+        limit_ms = limit_ms or device.timeout_ms(action, self._known.timeout_ms)
+        return await self._run_agent(hands[0], _question(device, action, target, limit_ms, ENVIRONMENT))
+
+    async def _ask_in_turn(self, device: Device, action: str, target: str, nth: int) -> OperationResult:
+        """Ask a question that nobody waits for, on the `nth` of the members that may use the device."""
+        self._tell_members()
+        hands = self.core.hands(device, target, action)
+        if not hands:
+            return OperationResult(1, ExecStatus.NOT_CONNECTED, f"{device.id} may be used by no member that is there")
+        about, limit_ms = None if action == "list" else target, device.rule(action).timeout_ms or ASK_TIMEOUT_MS
+        question = _question(device, action, about, limit_ms, {**ENVIRONMENT, ROUTINE: "1"})
+        return await self._run_agent(hands[nth % len(hands)], question)
 
     async def test_devices(self, *, trust_monitors: bool) -> dict[str, dict[str, str]]:
         """Return the results of `device_tests` by device. There are none during a fencing, which needs the devices."""
@@ -317,13 +325,15 @@ class Fencing:
             self._tell_members()
             running = where_running(self._document) if trust_monitors else {}
             devices = [device for device in self.devices if device.agent.type != SELF_FENCING]
-            tests = (
-                device_tests.results_of(
-                    each, self.core.hands(each, "", "monitor"), self._monitor, (running.get(each.id, ""),)
-                )
-                for each in devices
-            )
+            tests = (self._test(each, running.get(each.id, ""), with_power=not trust_monitors) for each in devices)
             return dict(zip((device.id for device in devices), await asyncio.gather(*tests), strict=True))
+
+    async def _test(self, device: Device, good: str, *, with_power: bool) -> dict[str, str]:
+        end_ms = now_ms() + device_tests.LIMIT_MS
+        results = await device_tests.results_of(device, self.core.hands(device, "", "monitor"), self._monitor, (good,))
+        if with_power and "" in results.values():
+            await self.questions.ask_now(device, min(end_ms - now_ms(), ASK_TIMEOUT_MS))
+        return results
 
     async def _monitor(self, device: Device, member: str, limit_ms: int) -> OperationResult:
         return await self.ask(device, "monitor", None, member, limit_ms)
@@ -644,6 +654,13 @@ class Fencing:
     async def _run_agent(self, member: str, operation: Operation) -> OperationResult:
         self._last_question -= 1
         return await self._hands.run(self._last_question, member, operation)
+
+
+def _question(
+    device: Device, action: str, target: str | None, limit_ms: int, environment: Mapping[str, str]
+) -> Operation:
+    name, options = device.rule(action).name, device.options(action, target)
+    return Operation(device.agent, name, device.id, options, timeout_ms=limit_ms, environment=environment)
 
 
 def _params(wish: Wish) -> dict[str, Any]:

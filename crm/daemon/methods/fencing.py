@@ -24,6 +24,7 @@ from fencing.cluster.registered import Stamp
 from fencing.core import WATCHDOG, parse_list
 from fencing.devices import Device, HostCheck
 from fencing.failures import PRECISION_MS
+from fencing.power_reports import Said
 from fencing.topology import MAX_LEVEL
 from fencing.types import FenceAction
 
@@ -171,7 +172,8 @@ class FencingMethods(NodeMethods):
     async def devices(self, call: Call) -> dict[str, Any]:
         """Return the devices in use. With `target`, return only those that can fence it, after asking some of them.
 
-        `registered` in the answer: devices and levels that were registered by hand.
+        `registered` in the answer: devices and levels that were registered by hand. `says_off` and `cannot_tell`: by
+        device, the nodes about which it was wrong while they ran.
         """
         call.only("target")
         target = call.text("target")
@@ -182,6 +184,8 @@ class FencingMethods(NodeMethods):
         return {
             "devices": [_described(device) for device in devices],
             "registered": self.node.fencing.registered.to_json(),
+            "says_off": self.node.fencing.core.reports.saying(Said.OFF),
+            "cannot_tell": self.node.fencing.core.reports.saying(Said.UNKNOWN),
         }
 
     async def register(self, call: Call) -> dict[str, Any]:

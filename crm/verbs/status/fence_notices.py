@@ -11,6 +11,7 @@ from crm.verbs import fence_reach
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Remedy, Step
+from fencing.power_reports import Said, said_in_words
 
 
 def stranded(state: ClusterState) -> Iterator[Notice]:
@@ -23,6 +24,18 @@ def stranded(state: ClusterState) -> Iterator[Notice]:
         text = f"If {node.name} dies, it may stay unfenced, and its services down: {'; '.join(node.obstacles)}."
         hint = Step("To test the devices now", "crm fencing check")
         yield Notice(Level.WARNING, text, hint, about=(node.name,), code=Code.NODE_NOT_FENCEABLE)
+
+
+def wrong_devices(about: Mapping[str, Any]) -> Iterator[Notice]:
+    """Yield a notice for each device that is wrong about a living member. Earlier daemons report none."""
+    for each in (about.get("fencing") or {}).get("wrong_devices") or ():
+        device, node = each["device"], each["target"]
+        text = f"{said_in_words(device, node, Said(each['said']))}, so this device cannot fence {node}."
+        hint = Remedy(
+            Step("name all of its hosts", "crm fencing setup", condition=f"If {node} is a guest that has moved"),
+            Step("Otherwise correct the device's address, outlet or cable. To ask it again", "crm fencing check"),
+        )
+        yield Notice(Level.WARNING, text, hint, about=(device, node), code=Code.FENCE_DEVICE_WRONG)
 
 
 def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:

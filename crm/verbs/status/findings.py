@@ -101,6 +101,7 @@ class Code(StrEnum):
     NO_FENCE_DEVICE = "no-fence-device"
     FENCE_DEVICE_FAILED = "fence-device-failed"
     FENCE_DEVICE_DISABLED = "fence-device-disabled"
+    FENCE_DEVICE_WRONG = "fence-device-wrong"
     NODE_STAYS_OFF = "node-stays-off"
     NODE_NOT_FENCEABLE = "node-not-fenceable"
 

@@ -67,6 +67,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_fence_devices(state))
     found.extend(_not_fenceable(state))
     found.extend(fence_notices.stranded(state))
+    found.extend(fence_notices.wrong_devices(about))
     found.extend(fence_notices.due_ons(about))
     found.extend(Notice(Level.WARNING, text, code=Code.TICKET_RISK) for text in ticket_users.warnings(state).values())
     found.extend(copies.read(state, about))

@@ -1,0 +1,126 @@
+"""A fence device begins to control another machine, which is off. It confirms every order at once."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import pytest
+from calm_cluster import play
+from test_dead_server import cluster, places
+
+from agents.types import OcfCode
+from crm.api.errors import UNKNOWN_METHOD, ApiError
+from crm.daemon.fencing.power_questions import TELL
+from crm.daemon.node import Node
+from crm.daemon.overview import overview
+from crm.simulator.cluster.box import Box, Job
+from crm.simulator.cluster.course import Course
+from crm.simulator.cluster.power import Power
+from crm.verbs.status.fence_notices import wrong_devices
+from fencing.power_reports import LONGEST_MS, SHORTEST_MS, TURN_MS
+
+ROUND_MS = LONGEST_MS + SHORTEST_MS
+
+
+@dataclass
+class Switch:
+    """`lost`: the nodes that the device takes for off. `slips`: the number of wrong answers before right ones."""
+
+    lost: set[str] = field(default_factory=set)
+    slips: int = 0
+    calls: list[tuple[str, str]] = field(default_factory=list)
+
+
+@pytest.fixture
+def switch(monkeypatch: pytest.MonkeyPatch) -> Switch:
+    made, begin = Switch(), Power.begin
+
+    def faulty(power: Power, box: Box, job: Job) -> None:
+        action, target = job.operation.action, job.operation.parameters.get("nodename", "")
+        made.calls += [(action, target)] if target else []
+        slips = action == "status" and made.slips > 0
+        made.slips -= slips
+        if slips or target in made.lost:
+            power.world.clock.after(10, power.end, box, job, None, OcfCode(2 if action == "status" else 0))
+        else:
+            begin(power, box, job)
+
+    monkeypatch.setattr(Power, "begin", faulty)
+    return made
+
+
+def tell(story: Callable[[Course], None], switch: Switch) -> None:
+    def repaired(run: Course) -> None:
+        story(run)
+        switch.lost.clear()
+        run.world.run_for(2 * SHORTEST_MS)
+
+    assert play(repaired, cluster("onoff")).failure == ""
+
+
+def warnings(run: Course, at: int) -> list[str]:
+    found: list[str] = []
+
+    async def look(node: Node) -> None:
+        found.extend(notice.text for notice in wrong_devices(overview(node, None, None)))
+
+    run.clients.ask(run.world.boxes[at], look)
+    run.world.run_for(100)
+    return found
+
+
+def test_all_members_warn_until_the_repair_and_nothing_is_switched(switch: Switch) -> None:
+    def story(run: Course) -> None:
+        run.world.run_for(SHORTEST_MS)
+        assert switch.calls == [("status", name) for name in ("n1", "n2", "n3")]
+        switch.lost.add("n3")
+        run.world.run_for(ROUND_MS)
+        assert all("fence0 has said that n3 is off" in warnings(run, at)[0] for at in (1, 2, 3))
+        switch.lost.clear()
+        run.world.run_for(SHORTEST_MS + TURN_MS)
+        assert not any(warnings(run, at) for at in (1, 2, 3))
+        assert {action for action, _ in switch.calls} == {"status"} and places(run) == ["n3"]
+
+    tell(story, switch)
+
+
+def test_the_service_waits_for_a_lost_node_also_after_the_others_have_restarted(switch: Switch) -> None:
+    def story(run: Course) -> None:
+        switch.lost.add("n3")
+        run.world.run_for(SHORTEST_MS)
+        run.world.cut_power(3)
+        run.world.run_for(SHORTEST_MS)
+        assert places(run) == []
+        for number in (1, 2):
+            run.world.kill_crm(number)
+        run.world.run_for(SHORTEST_MS)
+        assert places(run) == [] and ("off", "n3") not in switch.calls and warnings(run, 1)
+        run.world.power_on(3)
+
+    tell(story, switch)
+
+
+def test_one_wrong_answer_takes_no_fencing_away(switch: Switch) -> None:
+    def story(run: Course) -> None:
+        switch.slips = 1
+        run.world.run_for(SHORTEST_MS - TURN_MS)
+        assert switch.slips == 0 and not warnings(run, 1)
+
+    tell(story, switch)
+
+
+def test_the_next_member_asks_if_the_first_has_an_earlier_version(switch: Switch) -> None:
+    async def unknown(params: dict[str, Any]) -> None:
+        raise ApiError(UNKNOWN_METHOD, "this node knows no such method")
+
+    def story(run: Course) -> None:
+        old = run.world.boxes[1].node
+        old.peers.handler(TELL, unknown)
+        old.fencing.core.reports.due = lambda *_: None
+        switch.lost.add("n1")
+        run.world.run_for(SHORTEST_MS)
+        assert [bool(warnings(run, at)) for at in (1, 2, 3)] == [False, True, True]
+
+    tell(story, switch)
