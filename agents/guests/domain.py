@@ -20,6 +20,8 @@ from agents.guests.programs import ANSWER_S
 
 RUN: Final = Path("/run/libvirt/qemu")
 LOOK_S: Final = 0.2
+_FOR_A_JOB: Final = frozenset(("migration", "post-copy", "save", "dump", "snapshot", "from snapshot", "starting up"))
+"""libvirt's reasons for a pause (virDomainPausedReason) that ends with its job."""
 
 
 class Phase(Enum):
@@ -31,12 +33,18 @@ class Phase(Enum):
     SUSPENDED = auto()
     NO_DISK = auto()
     CRASHED = auto()
+    HUNG = auto()
+    """Its watchdog has paused it."""
+    STALLED = auto()
+    """It is paused for another reason, and nothing is going to resume it."""
+    TORN = auto()
+    """A migration by post-copy has failed. Each of two hosts has a part of its memory."""
     LEFT = auto()
     """It is paused after a migration whose end libvirt does not know. It may run on the target."""
 
     @property
     def can_shut_down(self) -> bool:
-        return self in (Phase.RUNNING, Phase.SUSPENDED)
+        return self in (Phase.RUNNING, Phase.SUSPENDED, Phase.STALLED)
 
 
 def phase_in(status: ElementTree.Element) -> Phase:
@@ -45,13 +53,17 @@ def phase_in(status: ElementTree.Element) -> Phase:
     job = next((each.get("async") for each in status.iterfind("job")), "none")
     if state == "crashed" or (state, why) == ("paused", "panicked"):
         return Phase.CRASHED
+    if why == "post-copy failed":
+        return Phase.TORN
     if state != "paused":
         return Phase.RUNNING
     if job == "migration in" and why in ("migration", "starting up"):
         return Phase.ARRIVING
     if job == "none" and why == "migration":
         return Phase.LEFT
-    return {"ioerror": Phase.NO_DISK, "user": Phase.SUSPENDED}.get(why or "", Phase.RUNNING)
+    if why == "shutdown" or (job != "none" and why in _FOR_A_JOB):
+        return Phase.RUNNING
+    return {"ioerror": Phase.NO_DISK, "user": Phase.SUSPENDED, "watchdog": Phase.HUNG}.get(why or "", Phase.STALLED)
 
 
 class Domain:

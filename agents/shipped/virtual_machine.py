@@ -27,6 +27,7 @@ SHUTDOWN_SHARE: Final = 0.7
 MIGRATION_SHARE: Final = 0.85
 _FAILURES: Final = {
     Phase.CRASHED: "the guest has crashed",
+    Phase.HUNG: "the guest hangs, and its watchdog has paused it",
     Phase.LEFT: "the machine is paused after a migration that was cut off at its end",
 }
 
@@ -98,6 +99,12 @@ class VirtualMachine(Agent):
             return State.DEGRADED
         if phase is Phase.NO_DISK:  # A restart would lose its memory, and find the same full disk.
             say_reason(f"an error of a disk has paused it. After the repair:  virsh resume {self.name}")
+            return State.DEGRADED
+        if phase is Phase.TORN:  # libvirt can still complete the migration.
+            say_reason(f"its migration by post-copy has failed. See:  virsh domjobinfo {self.name}")
+            return State.DEGRADED
+        if recurring and phase is Phase.STALLED:
+            say_reason(f"libvirt has paused it. For the reason:  virsh domstate --reason {self.name}")
             return State.DEGRADED
         return State.RUNNING
 

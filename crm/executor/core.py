@@ -192,10 +192,15 @@ class Executor:
         job = resource.running
         if job.unconfirmed is not None:
             result = blindness.confirmed(job.order, job.unconfirmed, result)
+        elif job.examined is not None:
+            resource.blind, result = results.is_absent(result), job.examined
         elif job.first_answer is not None:
             result = self._looked_twice(resource, job, job.first_answer, result)
         elif not job.over and (again := definitions.second_look(resource, job.order, result)):
             job.first_answer = result
+            return self._send(resource, job, job.sent_ms, again)
+        if job.examined is None and (again := blindness.examination(resource, job.order, result)):
+            job.examined = result
             return self._send(resource, job, job.sent_ms, again)
         if job.unconfirmed is None and (again := blindness.confirmation(resource, job.order, result)):
             job.unconfirmed = result
@@ -312,6 +317,7 @@ class Executor:
                 continue
             self._last_call = max(self._last_call, saved.last_call)
             resource = Resource(saved.resource, saved.agent, unfinished=dict(saved.unfinished), blind=saved.blind)
+            resource.doubted = saved.doubted
             self._resources[saved.resource] = resource
             if not saved.in_flight:
                 resource.role_rc, resource.proven = saved.role_rc, saved.proven
@@ -356,6 +362,7 @@ class Executor:
                 left=True,
                 proven=each.proven,
                 blind=each.blind,
+                doubted=each.doubted,
             )
             for each in running
         )
@@ -445,6 +452,8 @@ class Executor:
         order = job.order
         resource.unfinished.pop(order.action, None)
         if not job.over and order.action != "notify":
+            resource.active |= blindness.refutes_stop(resource, order, result)
+            resource.doubted = blindness.is_doubted_after(resource, order, result)
             resource.blind = blindness.is_blind_after(resource, order, result)
         if job.check:
             return self._checked(resource, job, result)
@@ -626,6 +635,7 @@ class Executor:
             unfinished=resource.unfinished,
             proven=resource.proven,
             blind=resource.blind,
+            doubted=resource.doubted,
         )
         return Persist(resource.id, state.dump(saved))
 

@@ -39,6 +39,8 @@ class Job:
     """The result of a monitor with a changed definition, while it runs again with the former one."""
     found_as_started: bool = False
     """Whether the resource may still run, according to that second run."""
+    examined: OperationResult | None = None
+    """The answer of an agent that may be blind, while `validate-all` tells whether it is."""
     unconfirmed: OperationResult | None = None
     """The answer of a blind agent, while a monitor confirms it (`crm.executor.blindness`)."""
 
@@ -82,6 +84,8 @@ class Resource:
     """Whether `definition` has run the resource, and no stop has been tried since."""
     blind: bool = False
     """Whether the agent has said "not installed" while the resource may run, and has not seen its state since."""
+    doubted: bool = False
+    """Whether a monitor of the running resource has ended with an error that may hide such an answer."""
     over: set[str] = field(default_factory=set)
     health: backoff.Health = UNTRIED
     unfinished: dict[str, int] = field(default_factory=dict)

@@ -50,6 +50,7 @@ class Saved:
     proven: bool = False
     former: Order | None = None
     blind: bool = False
+    doubted: bool = False
 
 
 def dump(saved: Saved) -> str:
@@ -67,6 +68,7 @@ def dump(saved: Saved) -> str:
         **({"left": True} if saved.left else {}),
         **({"proven": True} if saved.proven else {}),
         **({"blind": True} if saved.blind else {}),
+        **({"doubted": True} if saved.doubted else {}),
         **({"former": _order(saved.former)} if saved.former else {}),
         **({"unfinished": dict(saved.unfinished)} if saved.unfinished else {}),
     }
@@ -95,6 +97,7 @@ def load(text: str) -> Saved | None:
             left=bool(data.get("left")),
             proven=bool(data.get("proven")),
             blind=bool(data.get("blind")),
+            doubted=bool(data.get("doubted")),
             former=_read_order(data["former"]) if "former" in data else None,
             unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )

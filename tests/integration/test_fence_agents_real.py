@@ -5,6 +5,7 @@ The fencer and its runner are real too.
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import fence_endpoints as endpoints
@@ -98,8 +99,8 @@ def test_a_guest_is_reset_on_whichever_host_it_runs(plugs: Plugs, tmp_path: Path
     former = Plugs(tmp_path / "former", "n1")
     with endpoints.hypervisor(former) as first, endpoints.hypervisor(plugs) as second:
         hosts = ",".join(f"127.0.0.1:{each.pop('ipport')}" for each in (first, second))
-        keys = f"{first['ssh_options']} -i {second['identity_file']}"
-        login = {"username": first["username"], "identity_file": first["identity_file"], "ssh_options": keys}
+        shutil.copy(f"{first['identity_file']}.pub", f"{second['identity_file']}.pub")
+        login = {name: first[name] for name in ("username", "identity_file", "ssh_options")}
         room = Room([device("hosts", "fence_vigil_libvirt", hosts=hosts, pcmk_host_list="n2", **login)])
         answer = room.fence("n2")
 

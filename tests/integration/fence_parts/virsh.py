@@ -27,5 +27,7 @@ elif command in ("destroy", "start", "domstate", "reset") and folder / words[1] 
         switch(guest, "off")
     if command in ("start", "reset"):
         switch(guest, "on")
+elif command in ("destroy", "start", "domstate", "reset"):
+    sys.exit(f"error: failed to get domain '{words[1]}'")
 else:
-    sys.exit(f"error: unknown command or domain: {' '.join(words)}")
+    sys.exit(f"error: unknown command: {' '.join(words)}")

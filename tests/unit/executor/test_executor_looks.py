@@ -6,7 +6,7 @@ import pytest
 from test_executor_absent import NO_BINARY, last
 from test_executor_core import DUMMY, OK, STOPPED, TIMED_OUT, World
 
-from agents.types import ExecStatus, OcfCode, OperationResult
+from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
 from crm.executor.types import Order
 
 
@@ -89,3 +89,72 @@ def test_a_start_that_lacks_the_software_leaves_nothing_to_confirm() -> None:
     world.order("stop")
     world.done(OK)
     assert last(world) == ("stop", 0, ExecStatus.DONE)
+
+
+MACHINE, APACHE, OWN = map(AgentId.parse, ("ocf:heartbeat:VirtualDomain", "ocf:heartbeat:apache", "ocf:site:App"))
+ERROR = OperationResult(OcfCode.UNKNOWN_ERROR)
+
+
+def play(
+    world: World, agent: AgentId, action: str, *answers: tuple[str, OperationResult], interval_ms: int = 0
+) -> None:
+    """Order an action, and expect the agent to be run for exactly these actions."""
+    world.order(action, agent=agent, interval_ms=interval_ms)
+    for asked, answer in answers:
+        assert world.actions() == [asked]
+        world.done(answer)
+    assert world.actions() == []
+
+
+def running(agent: AgentId, monitor: OperationResult = OK) -> World:
+    world = World()
+    play(world, agent, "start", ("start", OK))
+    play(world, agent, "monitor", ("monitor", monitor), interval_ms=30_000)
+    return world
+
+
+@pytest.mark.parametrize(("agent", "monitor"), [(MACHINE, ERROR), (MACHINE, OK), (APACHE, ERROR)])
+def test_a_stop_without_the_agents_file_blocks_until_the_file_is_back(agent: AgentId, monitor: OperationResult) -> None:
+    world = running(agent, monitor)
+    play(world, agent, "stop", ("stop", OK), ("validate-all", NO_BINARY), ("monitor", ERROR))
+    assert last(world) == ("stop", 5, ExecStatus.NOT_INSTALLED) and world.executor.active()
+    play(world, agent, "stop", ("stop", OK), ("monitor", STOPPED))
+    assert not world.executor.active()
+
+
+@pytest.mark.parametrize("validated", [OK, TIMED_OUT, OperationResult(OcfCode.NOT_CONFIGURED)])
+def test_the_stop_of_an_agent_that_lacks_nothing_counts(validated: OperationResult) -> None:
+    world = running(MACHINE, ERROR)
+    play(world, MACHINE, "stop", ("stop", OK), ("validate-all", validated))
+    assert last(world) == ("stop", 0, ExecStatus.DONE) and not world.executor.active()
+
+
+@pytest.mark.parametrize(("agent", "monitor"), [(APACHE, OK), (MACHINE, STOPPED), (DUMMY, ERROR), (OWN, ERROR)])
+def test_other_stops_cost_no_further_call(agent: AgentId, monitor: OperationResult) -> None:
+    world = running(agent, monitor)
+    play(world, agent, "stop", ("stop", OK))
+    assert not world.executor.active()
+
+
+def test_a_cleanup_does_not_lose_a_machine_whose_file_is_gone() -> None:
+    world = running(MACHINE)
+    world.take(world.executor.forget("web"))
+    play(world, MACHINE, "monitor", ("monitor", STOPPED), ("validate-all", NO_BINARY), ("monitor", ERROR))
+    assert world.executor.active()
+
+
+def test_a_machine_that_never_started_here_may_start_elsewhere() -> None:
+    world = World()
+    play(world, MACHINE, "start", ("start", NO_BINARY))
+    play(world, MACHINE, "stop", ("stop", OK))
+    assert not world.executor.active()
+
+
+@pytest.mark.parametrize(("monitor", "active"), [(ERROR, True), (STOPPED, False)])
+def test_a_start_may_show_that_the_stop_before_it_was_blind(monitor: OperationResult, active: bool) -> None:
+    world = running(OWN, ERROR)
+    play(world, OWN, "stop", ("stop", OK))
+    world = world.restarted()
+    play(world, OWN, "start", ("start", NO_BINARY))
+    play(world, OWN, "stop", ("stop", OK), ("monitor", monitor))
+    assert world.executor.active() is active
