@@ -15,11 +15,12 @@ from crm.api.errors import UNKNOWN_METHOD, ApiError
 from crm.daemon.fencing.power_questions import TELL
 from crm.daemon.node import Node
 from crm.daemon.overview import overview
+from crm.simulator.cluster import course
 from crm.simulator.cluster.box import Box, Job
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.power import Power
 from crm.verbs.status.fence_notices import wrong_devices
-from fencing.power_reports import LONGEST_MS, SHORTEST_MS, TURN_MS
+from fencing.power_reports import LONGEST_MS, SHORTEST_MS, TURN_MS, PowerReports, Said
 
 ROUND_MS = LONGEST_MS + SHORTEST_MS
 
@@ -31,6 +32,11 @@ class Switch:
     lost: set[str] = field(default_factory=set)
     slips: int = 0
     calls: list[tuple[str, str]] = field(default_factory=list)
+
+
+@pytest.fixture(autouse=True)
+def _asking(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("crm.simulator.cluster.crm.ASKS_POWER", True)
 
 
 @pytest.fixture
@@ -124,3 +130,17 @@ def test_the_next_member_asks_if_the_first_has_an_earlier_version(switch: Switch
         assert [bool(warnings(run, at)) for at in (1, 2, 3)] == [False, True, True]
 
     tell(story, switch)
+
+
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_random_faults_never_discredit_a_right_device(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    reports, on_answer = [], PowerReports.on_answer
+
+    def watched(*arguments: Any) -> Any:
+        reports.append(on_answer(*arguments))
+        return reports[-1]
+
+    monkeypatch.setattr(PowerReports, "on_answer", watched)
+    monkeypatch.setattr("fencing.power_reports.LONGEST_MS", 5_000)
+    assert course.run(seed).failure == ""
+    assert all(each is None or each.said is Said.ON for each in reports)

@@ -49,6 +49,8 @@ class PowerQuestions:
     """One member's part in the questions."""
 
     def __init__(self, host: FencingHost, core: Fencer, peers: Peers, tasks: Tasks, ask: Ask) -> None:
+        self.is_scheduled = True
+        """Whether this member asks by itself. The simulator may switch that off."""
         self._host = host
         self._core = core
         self._reports = core.reports
@@ -72,7 +74,7 @@ class PowerQuestions:
 
     def on_configuration(self, configuration: FenceConfiguration) -> None:
         self._configuration = configuration
-        if self._devices() and (self._looking is None or self._looking.done()):
+        if self.is_scheduled and self._devices() and (self._looking is None or self._looking.done()):
             self._looking = self._tasks.start(self._look())
 
     def tell_newcomers(self) -> None:

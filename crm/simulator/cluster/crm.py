@@ -182,6 +182,10 @@ def awaited_operations(node: Node) -> list[str]:
     return [order.key for order in single if order.meta(LOOK) != Keep.NOTHING]
 
 
+ASKS_POWER = False
+"""Whether the members keep asking the fence devices. That changes the course of each seed, so tests switch it on."""
+
+
 async def live(world: ClusterWorld, box: Box, life: int) -> None:
     """Run one crm process until it has left the cluster."""
     process = CURRENT.get()
@@ -197,6 +201,7 @@ async def live(world: ClusterWorld, box: Box, life: int) -> None:
 
     node.journal.listeners.append(hear)
     node.deciding.inputs.offer = lambda *_: None  # type: ignore[method-assign]
+    node.fencing.questions.is_scheduled = ASKS_POWER
     _account(world, box, node, life)
     await node.run()
     world.crm_left(box, process)
