@@ -82,7 +82,7 @@ def confirmed(order: Order, answer: OperationResult, monitor: OperationResult) -
     if is_running(monitor):
         return replace(answer, rc=int(OcfCode.UNKNOWN_ERROR), exit_reason=f"{order.resource} still runs")
     if order.action == "stop":
-        reason = f"{reason}, so the stop does not prove that {order.resource} has ended"
+        reason = f"{reason.rstrip('.')}, so the stop does not prove that {order.resource} has ended"
     return replace(answer, rc=int(OcfCode.NOT_INSTALLED), exit_reason=reason)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pty
 import re
+import shutil
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -157,3 +158,24 @@ def test_controllers_and_a_hypervisor_are_asked_by_their_real_agents(make_lab: M
         setup(made, "libvirt", f"n2=127.0.0.1:{host['ipport']}/n2", *options, "--no-test")
     assert devices(made) == ["fence-n1", "fence-n1-redfish", "fence-n2", "fence-n2-libvirt"]
     assert plugs.journal == []
+
+
+@pytest.mark.needs("root", "fence_virsh", "sshd")
+def test_a_guest_that_has_moved_is_reported_until_all_its_hosts_are_named(make_lab: MakeLab, tmp_path: Path) -> None:
+    made = make_lab(isolation_wanted=Isolation.PROCESS)
+    first, second = Plugs(tmp_path / "first", "n1", "n2"), Plugs(tmp_path / "second")
+    with fence_endpoints.hypervisor(first) as one, fence_endpoints.hypervisor(second) as other:
+        shutil.copy(f"{one['identity_file']}.pub", f"{other['identity_file']}.pub")
+        login = [f"--option={name}={one[name]}" for name in ("identity_file", "ssh_options", "username")]
+        here, there = (f"127.0.0.1:{each['ipport']}" for each in (one, other))
+        assert "name all hosts" in setup(made, "libvirt", f"n1={here}/n1", f"n2={here}/n2", *login, "--no-test")
+        made.configure(SERVICE)
+        made.wait(lambda: made.places("shop") == ["n2"], "shop has not started")
+        first["n2"], second["n2"] = "off", "on"
+        for words in (("fencing", "check"), ("rehearse",), ("status",), ("cluster", "health")):
+            said = made.crm("n1", *words, check=False).stdout
+            assert "fence-n2 has said that n2 is off" in " ".join(said.split()), said
+        setup(made, "libvirt", f"n2={here},{there}/n2", *login, "--no-test")
+        assert setup(made, "libvirt", f"n2={here},{there}/n2", *login, "--no-test").startswith("unchanged")
+        assert "has said" not in made.crm("n2", "fencing", "check").stdout + made.crm("n2", "status").stdout
+    assert devices(made) == ["fence-n1", "fence-n2"] and first.journal == second.journal == []

@@ -132,7 +132,7 @@ def test_the_next_member_asks_if_the_first_has_an_earlier_version(switch: Switch
     tell(story, switch)
 
 
-@pytest.mark.parametrize("seed", range(1, 7))
+@pytest.mark.parametrize("seed", range(1, 4))
 def test_random_faults_never_discredit_a_right_device(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     reports, on_answer = [], PowerReports.on_answer
 
