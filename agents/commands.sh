@@ -19,3 +19,13 @@ check_state() {
     esac
     CHECK_STATE="${HA_RSCTMP:-/run/resource-agents}/Check-$1"
 }
+
+# keepalived_decides [ADDRESS]: succeed while a change-over only observes the running keepalived, which also manages this address.
+keepalived_decides() {
+    read -r its_process its_addresses 2> /dev/null < "${HA_RSCTMP:-/run/resource-agents}/keepalived-decides" || return 1
+    read -r its_name 2> /dev/null < "/proc/$its_process/comm" && [ "$its_name" = keepalived ] || return 1
+    case " $its_addresses " in
+        *" $1 "*) ;;
+        *) [ -z "$1" ] ;;
+    esac
+}

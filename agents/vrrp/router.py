@@ -72,6 +72,10 @@ class Announce:
 Effect = Advertise | Announce
 
 
+def effective_priority(instance: Instance, weight: int) -> int:
+    return OWNER if instance.priority == OWNER else min(max(instance.priority + weight, 1), OWNER - 1)
+
+
 class Router:
     def __init__(self, instances: Sequence[Instance]) -> None:
         self.state = State.KEEPALIVED_BACKUP  # The first facts decide, as after the end of keepalived.
@@ -161,7 +165,7 @@ class Router:
         return Advertise(instance, self._priority(instance))
 
     def _priority(self, instance: Instance) -> int:
-        return OWNER if instance.priority == OWNER else min(max(instance.priority + self._weight, 1), OWNER - 1)
+        return effective_priority(instance, self._weight)
 
     def _skew_ms(self, instance: Instance, interval_ms: int) -> int:
         return (256 - self._priority(instance)) * (1000 if instance.version == 2 else interval_ms) // 256

@@ -101,6 +101,16 @@ def read_addresses(text: str) -> tuple[Address, ...]:
     return tuple(ip_address(each) for each in text.split(",") if each)
 
 
+def scoped(address: Address, nic: str) -> Address:
+    """Return a link-local address of IPv6 with its interface, as `fe80::1%eth0`. Each link may have the same one."""
+    return ip_address(f"{plain(address)}%{nic}") if nic and address.version == 6 and address.is_link_local else address
+
+
+def plain(address: Address) -> Address:
+    """Return an address without its interface."""
+    return ip_address(address.packed)
+
+
 def read_track(word: str) -> Track:
     found = re.fullmatch(r"(.+):([01]):(fault|-?[0-9]{1,3})", word)
     if found is None:

@@ -22,7 +22,7 @@ from agents.sdk.agent import cluster_tool
 from agents.vrrp import machine
 from agents.vrrp.packet import Rejected
 from agents.vrrp.router import Advertise, Effect, Facts, Router, State
-from agents.vrrp.settings import Address, Instance, Track, weight_of
+from agents.vrrp.settings import Address, Instance, Track, plain, weight_of
 from agents.vrrp.wire import Wire
 
 LOOK_MS: Final = 50
@@ -104,7 +104,7 @@ class Speaker:
 
     def _read_kernel(self) -> None:
         present = machine.addresses()
-        self._held = {address: index for index, address in present if address in self._plan.addresses}
+        self._held = machine.held(self._plan.addresses, present)
         for instance in self._plan.instances:
             try:
                 self._connect(instance, present)
@@ -128,7 +128,8 @@ class Speaker:
         """Open the socket, or replace it if the interface was created again or has another address."""
         index = socket.if_nametoindex(instance.nic) if instance.nic else 0
         own = [each for at, each in present if at == index and each.version == instance.to[0].version]
-        own.sort(key=lambda each: (each in self._plan.addresses, each.is_link_local != (each.version == 6)))
+        moving = set(map(plain, self._plan.addresses))
+        own.sort(key=lambda each: (each in moving, each.is_link_local != (each.version == 6)))
         source, wire = instance.source or next(iter(own), None), self._wires.get(instance)
         if source is None:
             raise OSError("it has no address")
@@ -168,7 +169,7 @@ class Speaker:
         for address, index in self._held.items():
             send = garp.announce_ipv4 if address.version == 4 else garp.announce_ipv6
             with suppress(OSError):
-                send(socket.if_indextoname(index), str(address))
+                send(socket.if_indextoname(index), str(plain(address)))
 
     def _complain(self, text: str) -> None:
         """Log each text once, so that packets cannot fill the disk."""

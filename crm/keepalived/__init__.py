@@ -1,5 +1,7 @@
 """The change-over from keepalived, node by node (docs/guide/keepalived.md).
 
+    agreement   compares Vigil's verdict with the running keepalived
+    dump        what that says about itself
     folder      what the import writes for it
     process     keepalived on this machine
     speakers    VRRP in the cluster's configuration

@@ -1,4 +1,4 @@
-"""Ends and starts keepalived on this machine. The functions raise Obstacle or OSError.
+"""Asks, ends and starts keepalived on this machine. The functions raise Obstacle or OSError.
 
 A keepalived that stops in order removes its addresses, resigns, and runs `notify_stop`. So it is killed, and the
 speaker continues before the other routers miss an advertisement. A drop-in then keeps its unit from starting, whether
@@ -10,16 +10,22 @@ from __future__ import annotations
 import json
 import os
 import signal
-from collections.abc import Collection, Mapping
+import stat
+import time
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.paths import AgentPaths
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import run
 from agents.vrrp import machine
 from agents.vrrp.settings import Address
+from crm.keepalived import dump
 
+ANSWER_S: Final = 10.0
+LOOK_S: Final = 0.1
 UNIT: Final = "keepalived.service"
 DROP_IN: Final = Path(f"/etc/systemd/system/{UNIT}.d/replaced-by-vigil.conf")
 DROP_IN_TEXT: Final = f"""\
@@ -42,6 +48,65 @@ def strangers() -> list[int]:
             if f"/{UNIT}".encode() not in Path(f"/proc/{pid}/cgroup").read_bytes():
                 found.append(pid)
     return found
+
+
+def ask() -> dump.Running:
+    """Return what the running keepalived says about itself. The signal for that changes nothing."""
+    parent = _parent()
+    before = _dumps(parent)
+    os.kill(parent, signal.SIGUSR1)
+    deadline, last = time.monotonic() + ANSWER_S, None
+    while time.monotonic() < deadline:
+        time.sleep(LOOK_S)
+        now = _dumps(parent)
+        written = {path: text for path, (at, text) in now.items() if before.get(path) != (at, text)}
+        # keepalived writes in place, so a file is complete only when it stays the same.
+        if now == last and (text := next((each for each in written.values() if dump.TOPOLOGY in each), "")):
+            for path in written.keys() - before.keys():
+                path.unlink(missing_ok=True)
+            try:
+                return dump.read(text)
+            except ValueError as error:
+                raise Obstacle(f"its keepalived.data cannot be read: {error}") from None
+        last = now
+    raise Obstacle(f"it has not written /tmp/keepalived.data within {ANSWER_S:.0f} s of the signal USR1")
+
+
+def _parent() -> int:
+    processes = machine.keepalived()
+    for pid in processes:
+        with suppress(OSError):
+            if int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1]) not in processes:
+                return pid
+    raise Obstacle("it has ended")
+
+
+def _dumps(pid: int) -> dict[Path, tuple[int, str]]:
+    """Return the time and text of the files that a process may have written. Its /tmp may be a private one."""
+    found, own = {}, Path(f"/proc/{pid}")
+    for path in (own / "root/tmp").glob("keepalived*.data"):
+        with suppress(OSError):
+            about = path.lstat()
+            if stat.S_ISREG(about.st_mode) and about.st_uid == own.stat().st_uid:  # Anybody can write to /tmp.
+                found[path] = about.st_mtime_ns, path.read_text(encoding="utf-8", errors="replace")
+    return found
+
+
+def let_decide(addresses: Iterable[str]) -> None:
+    """Keep Vigil's agents from these addresses and from notify scripts, for as long as this keepalived runs."""
+    _decides().parent.mkdir(parents=True, exist_ok=True)
+    new = _decides().with_suffix(".new")
+    new.write_text(f"{_parent()} {' '.join(addresses)}\n", encoding="utf-8")
+    new.replace(_decides())
+
+
+def end_deciding() -> None:
+    _decides().unlink(missing_ok=True)
+
+
+def _decides() -> Path:
+    """Return the file that `keepalived_decides` in agents/commands.sh reads."""
+    return AgentPaths.from_environment().rsctmp / "keepalived-decides"
 
 
 def kill(macs: Mapping[tuple[str, str], Collection[Address]]) -> None:
@@ -83,6 +148,10 @@ def allow() -> None:
     DROP_IN.unlink(missing_ok=True)
     run("systemctl", "enable", UNIT)
     run("systemctl", "daemon-reload")
+
+
+def restart() -> None:
+    run("systemctl", "restart", UNIT)
 
 
 def start() -> None:

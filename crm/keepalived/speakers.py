@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from lxml import etree
 
 from agents.vrrp.router import BESIDE_KEEPALIVED, State
-from agents.vrrp.settings import Address
+from agents.vrrp.settings import Address, scoped
 from crm.cib.settings import Reader
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
@@ -20,6 +20,12 @@ def resources(cib: etree._Element, agent: str, node: str = "") -> dict[str, dict
     reader = Reader(cib)
     found = cib.iterfind(f"configuration/resources//primitive[@provider='vigil'][@type='{agent}']")
     return {each.get("id", ""): reader.parameters(each, node) for each in found}
+
+
+def addresses(cib: etree._Element, node: str) -> dict[str, Address]:
+    """Return the address of each resource for one. A link-local address has its interface."""
+    given = resources(cib, "IPaddr", node)
+    return {name: scoped(ip_address(each["ip"]), each.get("nic", "")) for name, each in given.items()}
 
 
 def switch_on(configuration: Configuration, change: ChangeOver) -> None:

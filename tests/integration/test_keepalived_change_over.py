@@ -205,3 +205,33 @@ def test_a_mixed_pair_survives_faults_and_people(tmp_path: Path) -> None:
         alpha.type(BACK)
         assert "VRRP is off" in alpha.type(SWITCH)
         site.expect(USUAL)
+
+
+def checked_by(script: str) -> Callable[[str], str]:
+    check = block("vrrp_script web", f'script "{script}"', "interval 2")
+    tracked = block("track_script", "web"), "notify /etc/keepalived/note"
+    return lambda node: check + instance(FIRST, node == "alpha", *tracked)
+
+
+@pytest.mark.extended
+def test_a_check_that_keepalived_ignores_stops_the_change_and_disturbs_nothing(tmp_path: Path) -> None:
+    with running(tmp_path, checked_by("/usr/bin/missing")) as site:
+        alpha = site.servers["alpha"]
+        site.expect({FIRST: "alpha"})
+        alpha.type("systemd-run --unit watch sh -c 'ip monitor address > /run/addresses'")
+        look = "systemctl show -p MainPID keepalived; cat /run/notices /run/addresses"
+        before = alpha.type(look)
+        assert "web fails" in site.refused("alpha", SWITCH)
+        assert alpha.type(look) == before and site.holders(FIRST) == ["alpha"]
+        assert alpha.type("systemctl is-active vigild; systemctl is-enabled vigild; true") == "inactive\ndisabled\n"
+        alpha.type("ln -s true /usr/bin/missing")
+        assert "VRRP stays on" in alpha.type(SWITCH)
+
+
+@pytest.mark.extended
+def test_keepalived_comes_back_if_a_check_needs_it(tmp_path: Path) -> None:
+    with running(tmp_path, checked_by("/usr/bin/pgrep -x keepalive.")) as site:
+        site.expect({FIRST: "alpha"})
+        assert "alpha runs keepalived again" in site.refused("alpha", SWITCH)
+        site.expect({FIRST: "alpha"})
+        assert "runs keepalived already" in site.servers["alpha"].type(BACK)

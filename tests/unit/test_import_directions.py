@@ -198,7 +198,14 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.application.facts", "agents.durations", "crm.api", "crm.cib", "crm.editing"),
         *("crm.editing.review", "crm.policy", "crm.rehearsal", "crm.verbs", "crm.wizards"),
     },
-    "crm.keepalived": {"agents", "agents.preparation", "agents.preparation.job", "crm.cib", "crm.editing"},
+    "crm.keepalived": {
+        "agents",
+        "agents.durations",
+        "agents.preparation",
+        "agents.preparation.job",
+        "crm.cib",
+        "crm.editing",
+    },
     "crm.wizards": {
         *("agents.replicated", "agents.replicated.record", "agents.preparation.job", "crm.editing.review"),
         *("agents", "agents.routing.model", "crm.commands", "crm.verbs.status"),

@@ -168,6 +168,8 @@ def _address(given: dict[str, str]) -> Thing | None:
     address = (given.get("ip") or given.get("ipv6addr") or "").partition("/")[0].strip().lower()
     if not address or given.get("nic", "").startswith("lo") or given.get("lvs_support") or given.get("clusterip_hash"):
         return None
+    if re.match(r"fe[89ab].:", address) and given.get("nic"):  # Each link has link-local addresses of its own.
+        address += f"%{given['nic']}"
     return Thing("address", f"the address {address}", "two machines answer for it", same=address)
 
 

@@ -10,6 +10,7 @@ tests/integration/beside_keepalived compares the result with the real keepalived
 from __future__ import annotations
 
 import ipaddress
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -29,7 +30,17 @@ from crm.shell.importing.found import (
     primitive,
 )
 from crm.shell.importing.keepalived_alerts import NOTICES, add_mail, add_notices
-from crm.shell.importing.keepalived_conf import INTERFACE, Conf, Instance, Unit, address_lines, device, files_of
+from crm.shell.importing.keepalived_conf import (
+    INTERFACE,
+    Conf,
+    Instance,
+    Unit,
+    address_lines,
+    device,
+    files_of,
+    located,
+    per_node,
+)
 from crm.shell.importing.keepalived_election import STAYS, Election
 from crm.shell.importing.keepalived_scripts import report_dependent_scripts
 from crm.shell.importing.keepalived_tracking import Tracking
@@ -66,7 +77,9 @@ class _Translator:
         self.tracking = Tracking(conf, self.units, self.deadtime_ms)
         self.speakers = Speakers(conf)
         self.owners: list[Owner] = []
-        self.nics: dict[str, str] = {}  # by address
+        self.nics: dict[str, str] = {}  # by address, as `located` writes it
+        self.on_nodes: dict[str, dict[str, str]] = {}
+        """How each node writes these addresses."""
 
     def found(self, includes: Includes) -> Found:
         """Return everything that the files contain."""
@@ -82,7 +95,7 @@ class _Translator:
             self._others()
         for unit in self.units:
             self._place(unit)
-        report_dependent_scripts(self.conf, includes)
+        self.speakers.doubts += report_dependent_scripts(self.conf, includes)
         self.conf.note(
             Place(self.conf.files[0].source.name),
             "keepalived does not fence, so fencing is off here (property fencing-enabled=false). "
@@ -245,13 +258,22 @@ class _Translator:
         tracks = self.tracking.of(unit)
         election = Election(self.conf, unit, tracks)
         whole = self._resources(unit, members, election.stickiness)
-        self.owners += [Owner(address, whole, self.nics[address]) for address in addresses]
-        if addresses:
-            sign, is_master = {"address": addresses[-1]}, f"ip -o address show to {addresses[0]} | grep -qv ': lo '"
+        self.owners += [Owner(address.partition("%")[0], whole, self.nics[address]) for address in addresses]
+        sign = {"address": addresses[-1]} if addresses else {"file": _state_file(whole)}
+        # An address that only this unit has is the better sign.
+        plain = [each for each in addresses if "%" not in each]
+        if plain:
+            sign, is_master = {"address": plain[-1]}, f"ip -o address show to {plain[0]} | grep -qv ': lo '"
+        elif addresses:
+            parts = {node: each.partition("%") for node, each in self.on_nodes[addresses[0]].items()}
+            is_master = per_node(
+                {n: f"ip -o address show to {a} | grep -q ': {nic} '" for n, (a, _, nic) in parts.items()}
+            )
         else:
-            sign, is_master = {"file": _state_file(whole)}, f"test -e {_state_file(whole)}"
+            is_master = f"test -e {_state_file(whole)}"
+        own = {} if plain or not addresses else self.on_nodes[addresses[-1]]
         election.add(whole, self.tracking, is_master)
-        add_notices(self.conf, unit, tracks, whole, sign)
+        add_notices(self.conf, unit, tracks, whole, sign, own)
         self.speakers.add(unit, tracks, whole, sign.get("file", ""))
         for instance in unit.instances:
             self._preemption(instance)
@@ -307,10 +329,16 @@ class _Translator:
         calls a missing interface a wrong configuration. That would ban the address from all nodes.
         """
         usual = {node: block.first("interface") for node, block in instance.blocks.items()}
-        lines: dict[str, dict[str, Block]] = {}
+        lines: dict[tuple[str, int], dict[str, Block]] = {}
         for node, block in instance.blocks.items():
+            seen: Counter[str] = Counter()
+            # An address may be on several interfaces, whose names and order differ between the files.
             for line in address_lines(block):
-                lines.setdefault(line.name, {})[node] = line
+                same = (key for key, each in lines.items() if key[0] == line.name and node not in each)
+                alike = (key for key in same if any(device(line) == device(each) for each in lines[key].values()))
+                while node in lines.get((line.name, seen[line.name]), ()):
+                    seen[line.name] += 1
+                lines.setdefault(next(alike, (line.name, seen[line.name])), {})[node] = line
         for by_node in lines.values():
             line = next(iter(by_node.values()))
             address, _, prefix = line.name.partition("/")
@@ -325,7 +353,11 @@ class _Translator:
                 continue
             if prefix:
                 prefix = str(network.prefixlen)
-            if address in self.nics:
+            places = {
+                node: located(self.conf.root(node), instance.blocks[node], each) for node, each in by_node.items()
+            }
+            place = next(iter(places.values()))
+            if place in self.nics:
                 # Two resources with one address could run on two nodes.
                 self.conf.note(
                     line.place,
@@ -349,8 +381,8 @@ class _Translator:
             }
             macs = [virtual_mac(self.conf, node, instance.blocks[node], each) for node, each in by_node.items()]
             values |= next(filter(None, macs), {})
-            name = self.conf.names.new(f"ip-{address}")
-            self.nics[address] = values["nic"]
+            name = self.conf.names.new(f"ip-{place.replace('%', '-')}")
+            self.nics[place], self.on_nodes[place] = values["nic"], places
             statement = primitive(name, "ocf:vigil:IPaddr", values, operations=("monitor interval=5s timeout=20s",))
             for node, nic in own.items() if not interface else ():
                 statement += f" \\\n    params rule #uname eq {node} {pairs({'nic': nic})}"

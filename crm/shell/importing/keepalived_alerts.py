@@ -18,14 +18,26 @@ NOTICES: Final = {**{f"notify_{state}": state for state in STATES}, "notify": "n
 """The agent's parameter for each keyword."""
 
 
-def add_notices(conf: Conf, unit: Unit, tracks: Tracks, whole: str, sign: Mapping[str, str]) -> None:
-    """Add a clone for each instance and sync group that has scripts. `sign`: the parameter that shows the MASTER."""
+def add_notices(
+    conf: Conf,
+    unit: Unit,
+    tracks: Tracks,
+    whole: str,
+    sign: Mapping[str, str],
+    addresses: Mapping[str, str] | None = None,
+) -> None:
+    """Add a clone for each instance and sync group that has scripts.
+
+    `sign`: the parameter that shows the MASTER. `addresses`: its value by node, if the nodes write it differently.
+    """
     for blocks in (*(each.blocks for each in unit.instances), unit.groups):
         scripts = {node: _scripts(conf, node, block) for node, block in blocks.items()}
         if not any(scripts.values()):
             continue
         first = next(iter(blocks.values()))
         by_node: dict[str, dict[str, str]] = {file.node: dict(sign) for file in conf.files}
+        for node, address in (addresses or {}).items():
+            by_node[node]["address"] = address
         for node, block in blocks.items():
             by_node[node] |= _state(block, tracks.get(node, ())) | scripts[node]
         shared, rules = split_parameters(by_node)

@@ -8,10 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from pathlib import PurePath
 from typing import Final
 
-from agents.vrrp.settings import OWNER
+from agents.vrrp.settings import OWNER, scoped
 from crm.shell.importing.blocks import Block, parse
 from crm.shell.importing.expand import Expansion, Includes, nodes_of
 from crm.shell.importing.found import (
@@ -20,6 +21,7 @@ from crm.shell.importing.found import (
     NotUnderstoodError,
     Place,
     Source,
+    is_address,
     pairs,
 )
 from crm.shell.importing.invalid import without_invalid
@@ -155,6 +157,18 @@ def device(address: Block) -> str:
     """Return the interface in the line of an address; empty if it has none."""
     words = address.words
     return words[words.index("dev") + 1] if "dev" in words[:-1] else ""
+
+
+def located(root: Block, instance: Block, line: Block) -> str:
+    """Return the address of a line. A link-local one that the file repeats gets its interface: fe80::1%eth0."""
+    address, nic = line.name.partition("/")[0], (device(line) or instance.first("interface")).partition(":")[0]
+    if not is_address(address) or not INTERFACE.fullmatch(nic):
+        return address
+    own = ip_address(address)
+    if scoped(own, nic) == own:
+        return address
+    others = (each.name.partition("/")[0] for block in root.all("vrrp_instance") for each in address_lines(block))
+    return f"{address}%{nic}" if sum(is_address(each) and ip_address(each) == own for each in others) > 1 else address
 
 
 def files_of(sources: Sequence[Source], includes: Includes, notes: list[Note]) -> Iterator[File]:

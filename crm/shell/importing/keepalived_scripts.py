@@ -42,8 +42,12 @@ def user_of(conf: Conf, node: str, own: Sequence[str]) -> str:
     return "" if user == "root" else user
 
 
-def report_dependent_scripts(conf: Conf, includes: Includes) -> None:
-    """Report the scripts that stop keepalived or look for it, and the checks that cannot be read."""
+def report_dependent_scripts(conf: Conf, includes: Includes) -> list[str]:
+    """Report the scripts that stop keepalived or look for it, and the checks that cannot be read.
+
+    Return the doubts for a change-over: the checks that rely on keepalived.
+    """
+    doubts = []
     remedy = "A check must fail with an exit code instead, and have no weight if the addresses must leave"
     for file in conf.files:
         for line in _commands(file.root):
@@ -53,6 +57,7 @@ def report_dependent_scripts(conf: Conf, includes: Includes) -> None:
             unread = [path for path in paths if texts[path] is None and not path.startswith(SYSTEM_FOLDERS)]
             if any(NAMES_KEEPALIVED.search(each) and ACTS.search(each) for each in code):
                 problem = "stops keepalived or looks for it, which causes no failover here"
+                doubts += [f"{line.place}: {line.whole} {problem}; change it first"] if line.name in CHECKS else []
             elif unread and line.name in CHECKS:
                 problem = (
                     "no text of it can be read on this machine. If it stops keepalived, that causes no failover here"
@@ -60,6 +65,7 @@ def report_dependent_scripts(conf: Conf, includes: Includes) -> None:
             else:
                 continue
             conf.note(line.place, f"{line.name} {paths[-1] if paths else line.text}: {problem}. {remedy}")
+    return doubts
 
 
 def _commands(block: Block) -> Iterator[Block]:

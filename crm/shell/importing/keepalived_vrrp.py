@@ -18,7 +18,7 @@ from agents.vrrp.router import BANNED, PREFERRED
 from crm.keepalived.folder import ChangeOver
 from crm.shell.importing.blocks import OFF, Block
 from crm.shell.importing.found import is_address, primitive
-from crm.shell.importing.keepalived_conf import ADDRESS_LISTS, Conf, Instance, Unit, device, split_parameters
+from crm.shell.importing.keepalived_conf import ADDRESS_LISTS, Conf, Instance, Unit, device, located, split_parameters
 from crm.shell.importing.keepalived_tracking import Tracks
 
 ELECTED: Final = 50_000
@@ -124,13 +124,17 @@ class Speakers:
         return {
             "instances": "; ".join(self._text(node, each) for each in unit.on(node)),
             "password": shlex.join(passwords) if any(passwords) else "",
-            "excluded": ",".join(each for block in blocks for each in _listed(block, ADDRESS_LISTS[1])),
+            "excluded": ",".join(each for block in blocks for each in self._located(node, block, ADDRESS_LISTS[1])),
             "tracks": " ".join(f"{each.check.attribute}:{each.when}:{each.weight or 'fault'}" for each in tracks[node]),
         }
 
+    def _located(self, node: str, block: Block, keyword: str) -> list[str]:
+        lines = (line for each in block.all(keyword) for line in each.inside if is_address(line.name.partition("/")[0]))
+        return [located(self.conf.root(node), block, line) for line in lines]
+
     def _text(self, node: str, instance: Instance) -> str:
         block = deepcopy(instance.blocks[node])
-        addresses = list(_listed(block, ADDRESS_LISTS[0]))
+        addresses = self._located(node, block, ADDRESS_LISTS[0])
         family = 6 if ":" in "".join(addresses) else 4
 
         def setting(own: str, general: str) -> str:
@@ -186,7 +190,7 @@ class Speakers:
             "version": {each.version for each in read},
             "auth_pass": {each.password for each in read},
             "advert_int": {each.interval_ms for each in read if each.version == 2},
-            "virtual_ipaddress": {frozenset(each.addresses) for each in read},
+            "virtual_ipaddress": {frozenset(map(settings.plain, each.addresses)) for each in read},
         }
         self.doubts += [
             f"{instance.block.place}: {keyword} of {instance.name} differs between the nodes, so each may be master"

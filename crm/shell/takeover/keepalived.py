@@ -1,7 +1,8 @@
 """The steps that change one node from keepalived to Vigil, and back. `crm.keepalived` has their parts.
 
 Each step looks at the machine first, so a command can be repeated. At least one of the two systems starts at boot at
-any moment. If both run, keepalived decides and Vigil follows.
+any moment. If both run, keepalived decides and Vigil only observes. keepalived ends only if the two agree
+(`crm.keepalived.agreement`). It starts again if its end changes anything.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 
@@ -21,12 +21,14 @@ from agents.paths import AgentPaths
 from agents.preparation.job import Obstacle
 from agents.vrrp import machine, settings
 from agents.vrrp.router import BANNED, BESIDE_KEEPALIVED
+from agents.vrrp.settings import Address
 from crm import config as configuration
 from crm.cib import first, schema, xml
 from crm.cib.settings import Reader
 from crm.cib.store import CibStore
 from crm.editing.configuration import Configuration, Mode
-from crm.keepalived import process, speakers
+from crm.keepalived import agreement, dump, process, speakers
+from crm.keepalived.agreement import Unit, Verdict
 from crm.keepalived.folder import CHANGE_OVER, ChangeOver
 from crm.shell import textfile
 from crm.shell.cluster import daemons, service, setup
@@ -49,6 +51,10 @@ ORIGIN: Final = "origin"
 START_LIMIT_S: Final = 90.0
 MOVE_LIMIT_S: Final = 10.0
 """Time for a move of the addresses, besides VRRP's own timers."""
+AGREE_LIMIT_S: Final = 12.0
+"""Time for a passing difference from keepalived to end, as after its start."""
+SETTLE_LIMIT_S: Final = 60.0
+"""Longest wait for the checks and timers that verify a change."""
 POLL_S: Final = 0.2
 
 
@@ -82,9 +88,7 @@ class _Import:
 
     def held(self, node: str) -> list[str]:
         """Return the imported addresses that this machine has."""
-        present = {address for _, address in machine.addresses()}
-        wanted = (each["ip"] for each in speakers.resources(self.cib, "IPaddr", node).values())
-        return [each for each in wanted if ip_address(each) in present]
+        return [str(each) for each in machine.held(speakers.addresses(self.cib, node).values(), machine.addresses())]
 
 
 def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
@@ -100,13 +104,19 @@ def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
     node, store = config.node.name, config.state_dir / "cib"
     if not store.exists():  # Each node gets the whole configuration, because the others may be off.
         first.save_document(CibStore(store), made.cib)
+    if machine.keepalived():
+        process.let_decide(each["ip"] for each in speakers.resources(made.cib, "IPaddr", node).values())
     service.register()
     daemons.bring_up(shell, CONFIG)
+    agreed: list[Verdict] = []
     if machine.keepalived() or not process.DROP_IN.exists():
         _await_speakers(shell, made, node)
+        agreed = _agree(shell, made, config)
         _block_keepalived()
         process.kill(speakers.virtual_macs(made.cib, node))
+    process.end_deciding()
     _until(lambda: not _states(shell, node) & set(BESIDE_KEEPALIVED), START_LIMIT_S)
+    _verify(shell, made, config, agreed)
     shell.say(f"{node} runs Vigil, and has {', '.join(made.held(node)) or 'no service address'}")
     _finish(shell, made, node)
 
@@ -126,21 +136,108 @@ def _join(shell: Shell, made: _Import, node: str, conf: Path) -> None:
     doubts = [*made.change.doubts, *_differences(made, node, conf)]
     if pids := process.strangers():
         doubts.append(f"{process.UNIT} has not started keepalived (process {pids[0]}), so it may be started again")
-    _accept(shell, doubts)
+    running, unasked = _ask(agreement.units(made.cib, node))
+    _accept(shell, [*doubts, *unasked, *(agreement.unimported(made.cib, node, running) if running else ())])
     closed_ports.check(shell, joining.config)
     kept = {each: textfile.read(str(made.folder / each)) for each in (SITE, CHANGE_OVER)}
     files = [setup.File(KEPT / each, text, 0o600) for each, text in {**kept, ORIGIN: str(conf.absolute())}.items()]
-    setup.write_all([*joining.files, *_told_states(made, node), *files], force=True)
+    setup.write_all([*joining.files, *_told_states(made, node, running), *files], force=True)
+    _follow(agreement.units(made.cib, node), running)
 
 
-def _told_states(made: _Import, node: str) -> list[setup.File]:
+def _told_states(made: _Import, node: str, running: dump.Running | None) -> list[setup.File]:
     """Return the files from which ocf:vigil:Notify learns that keepalived has run the scripts for this state."""
-    folder, held = AgentPaths.from_environment().rsctmp, made.held(node)
-    return [
-        setup.File(folder / f"Notify-{name}.kept", "MASTER\n" if values["address"] in held else "BACKUP\n", 0o644)
-        for name, values in speakers.resources(made.cib, "Notify", node).items()
-        if "address" in values and machine.keepalived()
-    ]
+    folder = AgentPaths.from_environment().rsctmp
+    states = {} if running is None else agreement.told_states(made.cib, node, running)
+    return [setup.File(folder / f"Notify-{name}.kept", f"{state}\n", 0o644) for name, state in states.items()]
+
+
+def _ask(units: Sequence[Unit]) -> tuple[dump.Running | None, list[str]]:
+    """Return what keepalived does, or else why that is unknown. Neither is there without keepalived or VRRP."""
+    try:
+        return process.ask() if units and machine.keepalived() else None, []
+    except (Obstacle, OSError) as error:
+        return None, [f"keepalived's states and checks are unknown, because {error}"] if machine.keepalived() else []
+
+
+def _follow(units: Sequence[Unit], running: dump.Running | None) -> None:
+    """Let the files that stand for a MASTER without addresses show keepalived's state."""
+    for unit in units:
+        for sign in (Path(each) for each in unit.members.values() if isinstance(each, str)):
+            if running is not None and unit.role(running) == dump.MASTER:
+                sign.touch()
+            elif running is not None:
+                sign.unlink(missing_ok=True)
+
+
+def _verdicts(shell: Shell, node: str) -> list[Verdict]:
+    cib, present = shell.live.query_cib(), machine.addresses()
+
+    def is_present(member: Address | str) -> bool:
+        return Path(member).exists() if isinstance(member, str) else bool(machine.held((member,), present))
+
+    return agreement.verdicts(cib, node, is_present)
+
+
+def _agree(shell: Shell, made: _Import, config: configuration.Config) -> list[Verdict]:
+    """Return Vigil's verdicts once they agree with keepalived. Otherwise stop Vigil, and raise ShellError."""
+    node, deadline = config.node.name, time.monotonic() + AGREE_LIMIT_S
+    while True:
+        wait_idle(shell.live)
+        verdicts = _verdicts(shell, node)
+        running, doubts = _ask([each.unit for each in verdicts])
+        roles: list[str] = []
+        if running is not None:
+            doubts += (text for each in verdicts for text in agreement.other_results(each, running))
+            roles += (text for each in verdicts for text in agreement.other_roles(each, running))
+        if not (roles or doubts) or time.monotonic() > deadline:
+            break
+        _follow([each.unit for each in verdicts], running)
+        time.sleep(POLL_S)
+    if not roles and (shell.force or not doubts):
+        _accept(shell, doubts)
+        return verdicts if running is not None else []
+    hint = "keepalived ignores a script that it cannot run or finds insecure; see:  journalctl -u keepalived"
+    forced = "" if roles else " (--force goes on nevertheless)"
+    said = _withdraw(made, config)
+    raise ShellError(
+        f"Vigil does not agree with keepalived, so {said}{forced}", (*doubts, *roles, *[hint][: len(doubts)])
+    )
+
+
+def _withdraw(made: _Import, config: configuration.Config) -> str:
+    """Undo a change that has not ended keepalived yet. Return the result in words."""
+    if process.DROP_IN.exists():  # The node had changed already, and somebody has started keepalived again.
+        return "both still run"
+    service.disable()
+    service.stop()
+    _forget(config)
+    if not speakers.resources(made.cib, "Director"):
+        return "keepalived runs on as before, and Vigil has stopped"
+    process.restart()  # The stop of a Director removes the virtual server from the kernel.
+    return "Vigil has stopped, and keepalived was restarted for its virtual servers"
+
+
+def _verify(shell: Shell, made: _Import, config: configuration.Config, agreed: Sequence[Verdict]) -> None:
+    """Check that the end of keepalived has changed nothing. Otherwise start it again, and raise ShellError."""
+    node = config.node.name
+
+    def changes() -> list[str]:
+        return list(agreement.changes(agreed, _verdicts(shell, node)))
+
+    if not agreed:
+        return
+    _until(lambda: bool(changes()), min(SETTLE_LIMIT_S, agreement.settling_ms(made.cib, node, agreed) / 1000))
+    if _until(lambda: not changes(), MOVE_LIMIT_S / 2) or not (found := changes()):
+        return
+    if shell.force:
+        _accept(shell, found)
+        return
+    with machine.leaving(config.run_dir):
+        _hands_over(shell, made, node)
+        _stop_vigil()
+    _start_keepalived(shell, config)
+    raise ShellError(f"Vigil did not go on as keepalived had, so {node} runs keepalived again", tuple(found))
 
 
 def _finish(shell: Shell, made: _Import, node: str) -> None:
@@ -183,6 +280,11 @@ def back(shell: Shell) -> None:
         _accept(shell, [*doubts, *([unknown] if process.DROP_IN.exists() else [])])
         process.allow()
         service.disable()
+    _start_keepalived(shell, config)
+    shell.say(f"{node} runs keepalived. If another node still runs Vigil, there:  crm takeover back")
+
+
+def _start_keepalived(shell: Shell, config: configuration.Config) -> None:
     try:
         process.start()
     except Obstacle as error:
@@ -190,11 +292,15 @@ def back(shell: Shell) -> None:
         service.register()
         daemons.bring_up(shell, CONFIG)
         raise ShellError(f"keepalived does not start, so Vigil runs again: {error}") from None
+    _forget(config)
+
+
+def _forget(config: configuration.Config) -> None:
+    process.end_deciding()
     # A later change begins with its own import, or with the configuration of the nodes that still run.
     with suppress(FileNotFoundError):
         (config.state_dir / "cib").rename(config.state_dir / time.strftime("cib-until-%Y%m%d-%H%M%S"))
     shutil.rmtree(KEPT)
-    shell.say(f"{node} runs keepalived. If another node still runs Vigil, there:  crm takeover back")
 
 
 def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: list[str]) -> None:
@@ -212,15 +318,21 @@ def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: li
     if not is_on:
         _configure(shell, speakers.switch_on, made.change)
     with machine.leaving(config.run_dir):
-        if not machine.keepalived() and not _until(
-            lambda: not made.held(node) and _states(shell, node) <= {"", *BANNED}, made.election_s(node)
-        ):
+        if not machine.keepalived() and not _hands_over(shell, made, node):
             held = ", ".join(made.held(node)) or "over"
             why = f"no other node takes {held}, so clients would wait for keepalived's start and election"
             _accept(shell, [why], f"{node} still runs Vigil, with VRRP on")
-        process.allow()
-        service.disable()
-        service.stop()
+        _stop_vigil()
+
+
+def _hands_over(shell: Shell, made: _Import, node: str) -> bool:
+    return _until(lambda: not made.held(node) and _states(shell, node) <= {"", *BANNED}, made.election_s(node))
+
+
+def _stop_vigil() -> None:
+    process.allow()
+    service.disable()
+    service.stop()
 
 
 def _check_machine(shell: Shell) -> None:
@@ -256,7 +368,7 @@ def _await_speakers(shell: Shell, made: _Import, node: str) -> None:
     if not _until(lambda: node in _online(shell) and all(_states(shell, node)), START_LIMIT_S):
         raise ShellError(f"VRRP has not started on {node}, so keepalived was left alone; see  crm status")
     wait_idle(shell.live)
-    managed = {each.get("ip") for each in speakers.resources(shell.live.query_cib(), "IPaddr", node).values()}
+    managed = set(map(str, speakers.addresses(shell.live.query_cib(), node).values()))
     orphans = [f"the cluster has no resource for {each}" for each in made.held(node) if each not in managed]
     _accept(shell, orphans, "keepalived was left alone")
 
