@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import random
-from contextlib import suppress
+import socket
+from contextlib import ExitStack, closing, suppress
+from http.client import HTTPConnection
 
 import pytest
 
 from agents.postgresql import shared
 from agents.replicated import sight
-from agents.replicated.checks import Snapshot, answer
+from agents.replicated.checks import MAX_CLIENTS, MAX_REQUEST_BYTES, Checks, Snapshot, answer, response
 from agents.replicated.sight import Sight
 
 SERVERS = {
@@ -66,3 +68,40 @@ def test_settings_and_sights_are_read_back_and_damaged_ones_raise_nothing_else()
         cut = chance.randrange(len(text := own.text()))
         found = sight.parse(text[:cut] + chance.choice(['"', "[]", "null", ""]) + text[cut + chance.randrange(9) :])
         assert found is None or isinstance(found, Sight)
+
+
+@pytest.mark.parametrize(
+    ("received", "status"),
+    [
+        (b"OPTIONS / HTTP/1.0\r\n\r\n", b"200"),
+        (b"GET /replica HTTP/1.1\nHost: a\n\n", b"503"),
+        (b"POST / HTTP/1.1\r\n\r\n", b"501"),
+        (b"\x16\x03\n\n", b"400"),
+        (b"GET /" + b"a" * MAX_REQUEST_BYTES, b"414"),
+    ],
+    ids=range(5),
+)
+def test_a_request_is_answered_when_its_head_is_complete(received, status):
+    assert response(received[:10].rstrip(), SERVERS["p"]) is None
+    assert response(received, SERVERS["p"]).split()[1] == status
+
+
+def test_any_bytes_get_a_response():
+    chance, parts = random.Random(1), (b"GET ", b"/", b"?lag=", b" HTTP/1.1", b"\r\n", b"\xff", b"//[", b"\0", b"9")
+    for _ in range(2000):
+        received = b"".join(chance.choices(parts, k=chance.randrange(8)))
+        assert response(received + b"\n\n", SERVERS["s"]).startswith(b"HTTP/1.0 ")
+
+
+def test_slow_clients_do_not_keep_a_load_balancer_from_its_answer():
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = free.getsockname()
+    Checks(*address, 600).show(SERVERS["p"])
+    with ExitStack() as slow:
+        for _ in range(MAX_CLIENTS + 20):
+            last = slow.enter_context(socket.create_connection(address, 60))
+            last.sendall(b"GET / HTTP/1.1\r\nX")
+        with closing(HTTPConnection(*address, timeout=60)) as balancer:
+            balancer.request("GET", "/primary")
+            assert balancer.getresponse().read() == b'{"role": "primary", "timeline": 0, "lag_bytes": null}'
+        assert last.recv(1) == b""
