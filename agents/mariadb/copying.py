@@ -23,9 +23,11 @@ from agents.mariadb.facts import Life
 from agents.mariadb.folder import is_used
 from agents.mariadb.server import Server
 from agents.mariadb.session import KEEPER
+from agents.replicated import aside
 from agents.replicated.background import Background
+from agents.replicated.complaints import first_error_in
 from agents.replicated.facts import Past, Stage
-from agents.replicated.files import entries, last_lines, write
+from agents.replicated.files import entries, write
 from agents.replicated.record import Condition, Record
 from agents.sdk import AgentFailure
 
@@ -33,8 +35,8 @@ CONNECT_S: Final = 10.0
 SILENCE_S: Final = 20
 """A copy fails if the kernel of the other node does not answer for so long."""
 STOP_S: Final = 60.0
-MAX_KEPT: Final = 3
-"""Number of kept folders at which no further copy is made. A job that writes on a standby would fill the disk."""
+MANY_KEPT: Final = 3
+"""After so many kept copies, a new one needs twice its room. A job that writes on a standby would fill the disk."""
 _Result = TypeVar("_Result")
 
 
@@ -46,13 +48,6 @@ class Copying(Background):
         self._server = server
         self._folder = server.folder
         self._done_bytes = self._total_bytes = 0
-
-    def has_room(self) -> bool:
-        kept = sum(Path(each).exists() for each in self._folder.notes.kept)
-        if kept >= MAX_KEPT and self._folder.has_database():
-            self.problem = f"it needs a new copy, but has already kept {kept} folders of data; delete one"
-            return False
-        return True
 
     def begin(self, address: str, record: Record, stopping: Callable[[], None], *, superseded: bool) -> None:
         """Begin a copy. `stopping` is called before the server is stopped."""
@@ -69,26 +64,35 @@ class Copying(Background):
         """Move binary logs out of the way that are older than a restored backup. They would misstate its position."""
         note, logs = self._folder.backup_note(), self._folder.outer_logs(self._server.options)
         if note and logs and max(each.stat().st_mtime for each in logs) < note.stat().st_ctime:
-            for _ in self._set_aside(logs[0].with_suffix(""), logs, superseded=False, precious=True):
+            for _ in self._set_logs_aside(logs, superseded=False, precious=True):
                 time.sleep(0.02)
 
     def _copy(self, address: str, record: Record, stopping: Callable[[], None], superseded: bool) -> Iterator[None]:
         folder, given, program = self._folder, self._server.given, self._server.options.program
         with socket.socket(_family(address)) as connection:
             try:  # Nothing is moved for a primary that cannot be reached.
-                channel = yield from _beside(lambda: self._connect(connection, address))
+                channel, size_bytes = yield from _beside(lambda: self._connect(connection, address))
             except OSError as error:
                 raise AgentFailure(f"port {given.copy_port} of {record.primary} gives no copy: {error}") from None
+            # A backup has no redo log of the configured size. The first start makes it.
+            sizes = {folder.path: size_bytes + aside.used_bytes(folder.path.glob("ib_logfile*"))}
+            superseded = superseded and not folder.notes.past.outside
+            disposable = superseded or self._is_unfinished
+            crowded = not disposable and sum(Path(each, "mysql").exists() for each in folder.notes.kept) >= MANY_KEPT
+            wanted = {folder.path: 2 * sizes[folder.path]} if crowded else sizes
+            self._check_room(wanted, aside.content(folder.path), disposable=disposable)
+            self._total_bytes = size_bytes
             stopping()
             yield from self._stop_server()
             yield from self._clear(superseded and not folder.notes.past.outside)
+            yield from self._make_room(sizes)
             with self._output.open("wb") as output:
                 words = (program("mbstream"), "-x", "-C", folder.unfinished)
                 unpacking = self._account.spawn(words, output, source=subprocess.PIPE)
             yield from _beside(lambda: self._receive(channel, unpacking))
-        yield from self._run(
-            program("mariadb-backup"), "--no-defaults", "--prepare", f"--target-dir={folder.unfinished}"
-        )
+        # This file has the settings with which the data were written, such as the plugin with their keys.
+        settings = f"--defaults-file={folder.unfinished / 'backup-my.cnf'}"
+        yield from self._run(program("mariadb-backup"), settings, "--prepare", f"--target-dir={folder.unfinished}")
         for each in entries(folder.unfinished):
             each.rename(folder.path / each.name)
         yield from self._run("sync", "--file-system", folder.path)
@@ -96,13 +100,12 @@ class Copying(Background):
         folder.note(folder.notes._replace(stage=Stage.READY, era=record.era, past=Past(led=False)))
         folder.stamp(Life(folder.life.starts))
 
-    def _connect(self, connection: socket.socket, address: str) -> Channel:
+    def _connect(self, connection: socket.socket, address: str) -> tuple[Channel, int]:
         connection.settimeout(CONNECT_S)
         connection.connect((address, self._server.given.copy_port))
         channel = Channel(connection, self._server.given.password, donor=False)
         _be_patient(connection)
-        self._total_bytes = int(channel.receive())
-        return channel
+        return channel, int(channel.receive())
 
     def _stop_server(self) -> Iterator[None]:
         self._server.disconnect()
@@ -111,20 +114,33 @@ class Copying(Background):
             self._server.signal(signal.SIGTERM if time.monotonic() < deadline else signal.SIGKILL)
             yield
 
+    @property
+    def _is_unfinished(self) -> bool:
+        return self._folder.notes.stage is Stage.COPYING and self._folder.unfinished.exists()
+
     def _clear(self, superseded: bool) -> Iterator[None]:
         """Empty the data folder. It stays, because it may be a mount point."""
         folder = self._folder
-        content = [each for each in folder.content() if each != folder.unfinished]
-        if folder.notes.stage is Stage.COPYING and folder.unfinished.exists():
+        if self._is_unfinished:
+            content = [each for each in aside.content(folder.path) if each != folder.unfinished]
             yield from self._run("rm", "-rf", "--", *content, *entries(folder.unfinished))
             return
         self.enter(Stage.CLEARING)
-        if content := folder.content() + folder.outer_logs(self._server.options):
-            place = folder.path.resolve()
-            yield from self._set_aside(place, content, superseded=superseded, precious=is_used(place))
         self._account.make_folder(folder.path, 0o755)
+        place, logs = folder.path.resolve(), folder.outer_logs(self._server.options)
+        near, precious = [each for each in logs if aside.is_same_mount(each.parent, place)], is_used(place)
+        if content := aside.content(place) + near:
+            yield from self._set_aside(place, content, superseded=superseded, precious=precious)
+        far = [each for each in logs if each not in near]
+        yield from self._set_logs_aside(far, superseded=superseded, precious=precious)
         folder.unfinished.mkdir(0o700)
         self.enter(Stage.COPYING)
+
+    def _set_logs_aside(self, logs: list[Path], *, superseded: bool, precious: bool) -> Iterator[None]:
+        """Move binary logs to a folder that is where they are."""
+        for parent in sorted({each.parent for each in logs}):
+            own = [each for each in logs if each.parent == parent]
+            yield from self._set_aside(own[0].with_suffix(""), own, superseded=superseded, precious=precious)
 
     def _receive(self, channel: Channel, unpacking: subprocess.Popen[bytes]) -> None:
         assert unpacking.stdin is not None
@@ -141,7 +157,7 @@ class Copying(Background):
         finally:
             unpacking.wait()
         if unpacking.returncode or not complete:
-            raise AgentFailure(f"the backup is not complete: {' '.join(last_lines(self._output)[-1:])}")
+            raise AgentFailure(f"the backup is not complete: {first_error_in(self._output)}")
 
 
 class Donor:
@@ -181,7 +197,7 @@ class Donor:
             connection.settimeout(CONNECT_S)
             channel = Channel(connection, self._server.given.password, donor=True)
             _be_patient(connection)
-            channel.send(b"%d" % _size(self._server.folder.path))
+            channel.send(b"%d" % size_of_copy(self._server.folder.path))
             channel.receive()
             with self._turn:
                 log.truncate(0)
@@ -200,9 +216,8 @@ class Donor:
                 backup.kill()  # It may hold a lock for which all commits wait.
                 raise
         channel.send(b"")
-        lines = last_lines(self._output) or [f"exit code {backup.returncode}"]
-        error = next((line for line in lines if "error" in line.lower()), lines[-1])
-        channel.send((error or "no reason").encode() if backup.returncode else b"")
+        error = (first_error_in(self._output) or f"exit code {backup.returncode}") if backup.returncode else ""
+        channel.send(error.encode())
 
 
 def _beside(work: Callable[[], _Result]) -> Generator[None, None, _Result]:
@@ -228,9 +243,7 @@ def _family(address: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
-def _size(datadir: Path) -> int:
-    total = 0
-    for each in (*datadir.glob("*/*"), *datadir.glob("ibdata*"), *datadir.glob("undo*")):
-        with suppress(OSError):
-            total += each.stat().st_size
-    return total
+def size_of_copy(datadir: Path) -> int:
+    """Return the bytes of the tables. A backup has no binary logs."""
+    databases = (each for each in aside.content(datadir) if each.is_dir())
+    return aside.used_bytes(each.resolve() for each in (*databases, *datadir.glob("ibdata*"), *datadir.glob("undo*")))

@@ -235,7 +235,7 @@ class Instance:
             superseded = rules.is_superseded(record, folder.notes, self.copy)
             # Data that are kept should have all that the copy has confirmed.
             waits = maintenance or (not superseded and self.seen and self.standby.replaying and not self.seen.receives)
-            self.wants_copy = not waits and rules.may_repair(self._me, known) and self.copying.has_room()
+            self.wants_copy = not waits and rules.may_repair(self._me, known)
             if self.wants_copy and lead.offers_copy and self.copying.may_begin:
                 self.copying.begin(addresses[record.primary], record, self._forget_server, superseded=superseded)
         elif self.seen:

@@ -14,6 +14,10 @@ def lsn_of(text: str) -> int:
     return int(high, 16) << 32 | int(low, 16)
 
 
+def lsn_text(lsn: int) -> str:
+    return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"
+
+
 class Control(NamedTuple):
     """The control file of a copy. `recovered`: how far its recovery has come at least. `limits`: see `LIMITS`."""
 

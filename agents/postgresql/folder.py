@@ -15,6 +15,7 @@ from agents.postgresql.control import Control, lsn_of, parse_control
 from agents.postgresql.origins import Traces
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.replay import PAGE_BYTES
+from agents.replicated import aside
 from agents.replicated.account import Account
 from agents.replicated.facts import Position
 from agents.replicated.files import Notebook, entries, read, write
@@ -22,6 +23,8 @@ from agents.sdk import AgentFailure
 
 FIRST_NORMAL_OID: Final = 16384
 """All that initdb creates has a lower object id (PostgreSQL's manual: OID Assignment)."""
+SKIPPED: Final = "pgsql_tmp."
+"""pg_basebackup, pg_rewind and pgBackRest copy no subfolder whose name begins like this."""
 _SEGMENT: Final = re.compile("[0-9A-F]{24}")
 
 
@@ -76,8 +79,13 @@ class Folder(Notebook):
         return any(any(self.path.glob(f"{place}/*/*_init")) for place in ("base", "pg_tblspc/*/*"))
 
     def is_full(self) -> bool:
-        """Return whether the disk of the WAL lacks the room for the first segment of a new timeline."""
-        return shutil.disk_usage(self.path / "pg_wal").free <= self._segment_bytes()
+        """Return whether the disk of the WAL lacks the room for a new timeline, or another one for any write."""
+        tight = shutil.disk_usage(self.path / "pg_wal").free <= self._segment_bytes()
+        return tight or bool(self.disk_problems())
+
+    def disk_problems(self) -> str:
+        """Return the folders in which the server cannot write, each with the reason."""
+        return ", ".join(f"{each}: {problem}" for each in self.places() if (problem := aside.disk_problem(each)))
 
     def has_unreplayed(self, position: Position, received: int) -> bool:
         """Return whether the WAL up to `received` has more than a fragment of a record beyond a position."""
@@ -165,6 +173,15 @@ class Folder(Notebook):
         """Return the folders that links in the data folder lead to."""
         return tuple(str(each.resolve()) for each in self.path.glob(pattern) if each.is_symlink())
 
+    def outer_wal(self) -> str:
+        """Return the folder of the WAL, if it is linked or mounted."""
+        wal = self.path / "pg_wal"
+        return str(wal.resolve()) if wal.is_symlink() or aside.is_mount_point(wal) else ""
+
+    def places(self) -> list[Path]:
+        """Return all folders that the server writes to."""
+        return [self.path.resolve(), *map(Path, filter(None, (self.outer_wal(), *self.linked("pg_tblspc/*"))))]
+
     def _segments(self) -> list[str]:
         return [each.name for each in entries(self.path / "pg_wal") if _SEGMENT.fullmatch(each.name)]
 
@@ -178,8 +195,10 @@ def _has_page(segment: Path, lsn: int, segment_bytes: int) -> bool:
 
 def relink(moved: Mapping[Path, Path]) -> None:
     """Let data that were set aside point to their own WAL and tablespaces, and not to those of their replacement."""
-    for aside in moved.values():
-        for link in (aside / "pg_wal", *aside.glob("pg_tblspc/*")):
+    for place, former in moved.items():
+        if (wal := moved.get(place / "pg_wal")) and not (former / "pg_wal").exists():  # It is a mount point.
+            (former / "pg_wal").symlink_to(wal)
+        for link in (former / "pg_wal", *former.glob("pg_tblspc/*")):
             if link.is_symlink() and (target := moved.get(link.resolve())):
                 link.unlink()
                 link.symlink_to(target)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from agents.postgresql import origins
@@ -16,9 +15,8 @@ from agents.postgresql.repairs import Repairs
 from agents.postgresql.replay import Replay
 from agents.postgresql.server import Seen, Server
 from agents.postgresql.settings import LIST, list_text, slot_of
-from agents.replicated import rules
+from agents.replicated import aside, rules
 from agents.replicated.facts import Copy, Hold, Past, Position, Stage
-from agents.replicated.files import entries
 from agents.replicated.record import Record
 from agents.replicated.rules import NOBODY, Knowledge, Repair
 from agents.replicated.verdict import Verdict
@@ -37,7 +35,7 @@ class Instance:
     """The results of the last look are `copy`, `failure` (empty if none) and `is_writable` (the last known role).
 
     `is_resting`: the server stays shut down until its promotion, or until another primary serves. `resumed`: the
-    checkpoint at which it has last started without a recovery.
+    checkpoint at which it has last started without a recovery. `end`: that of a standby's WAL, if it is known.
     """
 
     def __init__(self, server: Server) -> None:
@@ -46,6 +44,7 @@ class Instance:
         self.is_writable = False
         self.is_resting = False
         self.resumed = 0
+        self.end: Position | None = None
         self.repairs = Repairs(server)
         self.backlog = Backlog(server)
         self._server = server
@@ -66,6 +65,11 @@ class Instance:
     @property
     def is_starting(self) -> bool:
         return not self.failure and time.monotonic() < self._starting_until_s
+
+    @property
+    def has_run(self) -> bool:
+        """Whether the server runs, or is meant to."""
+        return self._should_run
 
     @property
     def has_stray_target(self) -> bool:
@@ -93,7 +97,7 @@ class Instance:
         self.copy = self.copy._replace(unwanted=unwanted)
 
     def _look(self) -> None:
-        database, seen, self.failure = "", None, ""
+        database, seen, self.failure, self.end = "", None, "", None
         try:
             self.repairs.advance()
             database = self._folder.database()
@@ -112,6 +116,7 @@ class Instance:
         if not seen.writable:
             with suppress(AgentFailure, OSError):
                 self.copy = self._judge_replay(copy, seen)
+                self.end = seen.position._replace(lsn=seen.received) if seen.complete else None
 
     def _judge_replay(self, copy: Copy, seen: Seen) -> Copy:
         folder, replay, position = self._folder, self._replay, seen.position
@@ -147,6 +152,8 @@ class Instance:
                 past = past._replace(stuck=copy.position.lsn)
         elif self._server.postmaster() is None and not self._should_run:
             past = origins.examined(past, folder.traces())
+            if past.led and not past.doubtful and self._server.given.keep_lost_writes:
+                past = past._replace(doubtful=self._server.has_cancelled_a_wait())
             if self._before_restart and not past.outside and past.end > self._before_restart:
                 self._before_restart = past.end  # The shutdown came after the last look.
                 self.copy = copy._replace(position=past.end, received=past.end.lsn)
@@ -185,9 +192,8 @@ class Instance:
         if self.repairs.doing or folder.notes.stage is Stage.CLEARING:
             return ""
         if not database:
-            if folder.notes.stage.can_run and (
-                found := [each for each in entries(folder.path) if not _is_wal_link(each)]
-            ):
+            found = [each for each in aside.content(folder.path) if each.name != "pg_wal" or not folder.outer_wal()]
+            if found and folder.notes.stage.can_run:
                 return f"{folder.path} has {found[0].name} but no database; expected a database or an empty folder"
             return f"{folder.path} has no database, but this node is first_primary" if chosen and not record else ""
         if record is None or chosen or database in (record.database, self._unused):
@@ -224,7 +230,8 @@ class Instance:
         elif not repair and self.unblock():
             return
         if self._server.connection not in (None, self._tidied):
-            keep_slots(self._server, (), ())  # Nobody advances the slots of a former primary.
+            # Only those of delayed copies are advanced on a standby.
+            keep_slots(self._server, self._server.given.delays_ms, ())
             self._tidied = self._server.connection
         if record is None or known.source is None or record.primary == self._me:
             return
@@ -359,17 +366,16 @@ class Instance:
 
     def _repair(self, repair: Repair, record: Record, address: str) -> None:
         connection = self._server.settings.connection(address)
+        repair = repair if self.repairs.may_rewind else Repair.COPY
         if repair is Repair.REWIND:
             self.repairs.rewind(connection)
         else:
             superseded = rules.is_superseded(record, self._folder.notes, self.copy)
-            self.repairs.copy(connection, record, superseded=superseded)
+            # A delayed copy exists for the rows that the primary has deleted since.
+            cherished = self._me in self._server.given.delays_ms and bool(self.copy.database) and not self.copy.unwanted
+            self.repairs.copy(connection, record, superseded=superseded and not cherished)
         self._should_run, self._before_restart, self._starting_until_s = False, None, 0
         self._shuns_archive, self._limits = False, None
         self.is_resting, self._confirmed, self._restarted_at = False, Position(0, 0), None
         self._server.disconnect()
         self._server.log(f"{repair.name.lower()} from {record.primary}")
-
-
-def _is_wal_link(path: Path) -> bool:
-    return path.name == "pg_wal" and path.is_symlink()

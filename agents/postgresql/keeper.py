@@ -5,6 +5,8 @@ attributes, and writes the verdict for the monitor. Between two rounds the keepe
 `demote`, so nothing happens at the same time. It keeps the role that the cluster has given, and does not restart a
 server that has failed: the cluster decides that. It may be killed at any moment. The server runs on, and the next
 monitor starts another keeper.
+
+In maintenance it only looks at a standby. It still leads a primary, because commits would wait for a stopped standby.
 """
 
 from __future__ import annotations
@@ -19,17 +21,18 @@ from agents.measurement import Measurement
 from agents.postgresql.instance import Instance
 from agents.postgresql.logical import LogicalSlots
 from agents.postgresql.parameters import Parameters
-from agents.postgresql.primary import REPORT_S, Primary
+from agents.postgresql.primary import REPORT_S, Primary, keep_delayed_slots
 from agents.postgresql.promotion import Promotion
 from agents.postgresql.server import Server
 from agents.postgresql.upkeep import INSPECT_S, Upkeep
 from agents.postgresql.wire import Connection
+from agents.postgresql.writes import Writes
 from agents.replicated import record as names
 from agents.replicated import rules
 from agents.replicated.cluster import Cluster, NotNow, View
 from agents.replicated.election import ANSWER_S, Election
 from agents.replicated.facts import Hold
-from agents.replicated.keeping import BROKEN, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, Keeping, listen
+from agents.replicated.keeping import BROKEN, NOT_YET_WRITABLE, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, Keeping, listen
 from agents.replicated.record import COPY_ANEW, MEANINGS, Condition
 from agents.replicated.rules import NEVER, Duty, Knowledge, Mode
 from agents.replicated.sight import Sight
@@ -56,6 +59,7 @@ class Keeper(Keeping):
         self._asked = "", 0.0
         self._sight = "", 0.0
         self._primary: Primary | None = None
+        self._writes = Writes(server)
 
     # --- a round
 
@@ -88,13 +92,17 @@ class Keeper(Keeping):
             if not instance.is_writable:
                 self._changed_s = time.monotonic()
                 return
+        if instance.is_writable and instance.copy.position and not instance.failure:
+            self._writes.look(instance.copy.position.lsn)
         self._refusal = self._objection(view, known, chosen)
         if self._refusal or instance.failure:
             return
         addresses = self._cluster.addresses()
-        self._keep_logical_slots(view, known)
+        self._keep_slots(view, known)
         if not instance.is_writable:
-            instance.follow(known, addresses, chosen=chosen)
+            # The cluster may have started this instance just before the maintenance.
+            if not (view.maintenance and instance.has_run):
+                instance.follow(known, addresses, chosen=chosen)
             self._prepare_vote(view, known)
             self._resume(view, known)
         elif instance.copy.position is not None:
@@ -103,18 +111,19 @@ class Keeper(Keeping):
             if self._primary.work(view, known, instance.copy.position):
                 self._changed_s = time.monotonic()
         if self._server.connection is not None:
-            self._upkeep.work(addresses.values())
+            self._upkeep.work(addresses.values(), hands_off=view.maintenance)
         instance.backlog.send()
         self._open_checks()
 
-    def _keep_logical_slots(self, view: View, known: Knowledge) -> None:
+    def _keep_slots(self, view: View, known: Knowledge) -> None:
         if not (known.record and self._server.connection) or time.monotonic() < self._slots_seen_s + INSPECT_S:
             return
         self._slots_seen_s = time.monotonic()
         if self._instance.is_writable:
             self._logical.lead(known.record.standbys, view.reports)
-        elif known.source and self._instance.copy.streaming:
+        elif known.source and self._instance.copy.streaming and not view.maintenance:
             self._logical.follow(view.reports[known.record.primary].logical)
+            keep_delayed_slots(self._server, view.reports[known.record.primary].pulse)
 
     def _ballot(self, view: View, known: Knowledge) -> str:
         """Return the ballot that this copy has to answer."""
@@ -147,32 +156,39 @@ class Keeper(Keeping):
         record = known.record
         if self._instance.is_writable and (record is None or record.primary != self._me):
             return Verdict(State.FAILED_PROMOTED, "PostgreSQL takes writes, but the cluster has not promoted it")
+        if self._writes.fault and known.replaceable and not view.maintenance:
+            return Verdict(State.FAILED_PROMOTED, self._writes.fault)
         if wrong := self._check_first_primary(view, known):
             return wrong
         reason = "" if self._instance.failure else self._instance.unacceptable(record, chosen=chosen)
         return Verdict(NotInstalled.code, reason) if reason else None
 
-    def _publish(self, view: View, known: Knowledge, ballot: str = "") -> None:
+    def _publish(self, view: View, known: Knowledge) -> None:
         instance, notes, primary = self._instance, self._server.folder.notes, self._primary
         condition = self._condition(view, known)
         score = rules.score(self._me, known, condition)
+        unreplayed_end = instance.end if instance.copy.unreplayed else None  # A drained copy may have a fragment.
         report = self._report(view, known, condition)._replace(
             source=primary.source if primary and score != NEVER else None,
             rogue=instance.is_writable and self._refusal is not None,
-            ballot=ballot,
-            vote=rules.vote(self._ballot(view, known), known, notes, instance.copy),
+            database=instance.copy.database,
+            replaying=instance.copy.unreplayed and not instance.copy.stalled,
+            pulse=primary.reserved if primary else "",
+            vote=rules.vote(self._ballot(view, known), known, notes, instance.copy, unreplayed_end),
             logical=self._logical.ready if condition not in BROKEN else (),
         )
         warnings = {
             names.LOWERED: primary.lowered if primary else "",
+            names.HELD: NOT_YET_WRITABLE if self._awaited else self._writes.held,
+            names.DISKS: self._server.folder.disk_problems(),
             names.UNSYNCED: self._upkeep.unsynced,
             names.PENDING: ", ".join(self._upkeep.pending),
-            names.REJECTED: ", ".join(self._server.rejected),
+            names.REJECTED: ", ".join(dict.fromkeys((*self._server.rejected, *self._upkeep.fatal))),
             names.SLOTS: ", ".join(self._logical.single),
             names.KEPT: ", ".join(each for each in notes.kept if Path(each).exists()),
             names.UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
         }
-        details = "" if condition is Condition.ENTITLED else self._details(known)
+        details = "" if condition is Condition.ENTITLED and not self._awaited else self._details(known)
         self._notice(condition, known.record, view.present, bool(known.source))
         if time.monotonic() > self._sight[1] + SIGHT_S:
             self._sight = self._see(known).text(), time.monotonic()
@@ -185,7 +201,11 @@ class Keeper(Keeping):
         timeline, lsn = copy.position or (0, 0)
         problem = self._instance.failure or self._problem(known)
         return Sight(
-            timeline, lsn, copy.streaming, problem, lags, upkeep.settings, upkeep.pending, upkeep.lowers, upkeep.applied
+            *(timeline, lsn, copy.streaming, problem, lags),
+            *(upkeep.settings, upkeep.pending, upkeep.lowers, upkeep.applied),
+            writing_s=self._writes.writing_s,
+            writer=self._writes.writer,
+            encrypted=self._primary.encrypted if self._primary else None,
         )
 
     def _show(self, known: Knowledge | None = None, condition: Condition = Condition.FAILED) -> None:
@@ -233,7 +253,7 @@ class Keeper(Keeping):
     def _problem(self, known: Knowledge) -> str:
         """Return why a standby does not follow, as far as that is known."""
         copy = self._instance.copy
-        if found := self._instance.repairs.progress() or self._trouble:
+        if found := self._awaited or self._instance.repairs.progress() or self._trouble:
             return found
         if copy.hold is Hold.DELAY and not copy.streaming:
             return "it is not connected, and receives nothing until its delayed replay has used up its WAL"
@@ -294,10 +314,13 @@ class Keeper(Keeping):
         self._promotion.prepare(chosen=chosen)
         votes = None
         if known.record and not chosen and not rules.is_covered(known.record, {self._me}):
-            self._publish(view, known, election.ballot)
+            self._own_ballot = election.ballot
+            self._publish(view, known)
             votes = election.win(view, known.record, instance.copy)
         mode, notes, now_s = Mode(self._given.replication), server.folder.notes, int(time.time())
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
+        if self._pending:
+            deadline = time.monotonic() + ROUND_LIMIT_S / 2
         self._promotion.carry_out(steps, view, known, deadline)
         instance.look()
         self._promoted, self._writable_s, self._sight = True, time.monotonic(), ("", 0.0)
@@ -305,7 +328,8 @@ class Keeper(Keeping):
     def _demote(self, deadline: float) -> None:
         """Shut the primary down. The next round starts it as a standby, so the new primary does not wait for that."""
         server, primary, healthy = self._server, self._primary, not self._instance.failure
-        limits = None
+        healthy, limits = healthy and not self._writes.hangs, None
+        self._end_promotion()
         if healthy:
             with suppress(AgentFailure, OSError):
                 limits = server.limits()
@@ -332,7 +356,7 @@ class Keeper(Keeping):
     def end_term(self) -> None:
         if self._primary is not None:
             self._primary.close()
-        self._primary = None
+        self._primary, self._writes = None, Writes(self._server)
 
 
 def main() -> None:

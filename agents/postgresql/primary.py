@@ -6,6 +6,7 @@ import base64
 import hashlib
 import hmac
 import os
+import re
 import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
@@ -37,8 +38,9 @@ _FOR_REWIND: Final = (
 """The functions that pg_rewind needs without a superuser, according to its manual."""
 _LOOK: Final = f"""SELECT timeline_id, checkpoint_lsn, current_setting('{LIST}'),
     pg_size_bytes(current_setting('wal_segment_size')) FROM pg_control_checkpoint()"""
-_SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, state, flush_lsn, replay_lsn, sync_priority
-    FROM pg_get_replication_slots() LEFT JOIN pg_stat_replication ON pid = active_pid
+_SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, state, flush_lsn, replay_lsn, sync_priority,
+    restart_lsn, ssl FROM pg_get_replication_slots() LEFT JOIN pg_stat_replication sender ON sender.pid = active_pid
+    LEFT JOIN pg_stat_ssl ON pg_stat_ssl.pid = active_pid
     WHERE starts_with(slot_name, '{SLOT_PREFIX}')"""
 
 
@@ -63,12 +65,15 @@ class Slot(NamedTuple):
     flushed: str
     replayed: str
     priority: str
+    oldest: str = ""
+    encrypted: str = ""
 
 
 class Primary:
     """One term as the primary. `source`: what it offers. `floor`: the highest so far, which the notes follow.
 
-    `lowered`: the settings with which commits do not wait for the standbys. `lags`: see `Sight`.
+    `lowered`: the settings with which commits do not wait for the standbys. `lags` and `encrypted`: see `Sight`.
+    `reserved`: the beginning of the WAL that each delayed copy needs, as the text for `keep_delayed_slots`.
     """
 
     def __init__(self, server: Server, cluster: Cluster, logical: LogicalSlots, resumed: int) -> None:
@@ -77,6 +82,8 @@ class Primary:
         self.floor = NOWHERE
         self.lowered = ""
         self.lags: dict[str, tuple[int, int]] = {}
+        self.encrypted: bool | None = None
+        self.reserved = ""
         self._resumed = resumed
         self._inspected_s = -INSPECT_S
         self._server = server
@@ -115,6 +122,14 @@ class Primary:
         self.lags = {
             node: (max(0, position.lsn - got), max(0, position.lsn - done)) for node, (got, done) in ends.items()
         }
+        self.encrypted = all(each.encrypted == "t" for each in senders.values()) if senders else None
+        if (
+            time.monotonic() > self._reported_s + REPORT_S
+            or self.source is None
+            or slots.keys() != {*self.source.slots}
+        ):
+            delayed = sorted(slots.keys() & server.given.delays_ms)
+            self.reserved = " ".join(f"{node}={slots[node].oldest}" for node in delayed)
         fit = self._fit(position, senders, {*waited, *record.standbys})
         self._logical.hold_consumers(slots.keys() & {*fit, *record.standbys})
         forks = self.source.forks if self.source else server.folder.forks(position.timeline)[-MAX_FORKS:]
@@ -214,7 +229,8 @@ class Primary:
         verb = "ALTER" if server.query(f"SELECT 1 FROM pg_roles WHERE rolname = '{role}'") else "CREATE"
         server.query(
             f"""{verb} ROLE "{role}" LOGIN REPLICATION PASSWORD '{_verifier(server.given.password)}';
-            GRANT CONNECT ON DATABASE postgres TO "{role}"; GRANT EXECUTE ON FUNCTION {_FOR_REWIND} TO "{role}" """
+            GRANT CONNECT ON DATABASE postgres TO "{role}"; GRANT EXECUTE ON FUNCTION {_FOR_REWIND} TO "{role}";
+            GRANT pg_read_all_stats TO "{role}" """
         )
 
 
@@ -232,6 +248,17 @@ def keep_slots(server: Server, allowed: Collection[str], needed: Collection[str]
             server.query(f"SELECT pg_create_physical_replication_slot('{name}', true)")
             found[node] = Slot(name, "f", "reserved", "", "", "", "", "")
     return found
+
+
+def keep_delayed_slots(server: Server, reserved: str) -> None:
+    """Let a standby keep the WAL that its primary keeps for delayed copies. It may be their next primary."""
+    wanted = dict(re.findall(r"(\S+)=([0-9A-F]+/[0-9A-F]+)?", reserved))
+    for node, slot in keep_slots(server, server.given.delays_ms, wanted).items():
+        if slot.oldest and slot.active == "f" and lsn_of(slot.oldest) < lsn_of(wanted.get(node, "")):
+            server.query(
+                f"""SELECT pg_replication_slot_advance('{slot.name}', '{wanted[node]}')
+                WHERE pg_last_wal_replay_lsn() > '{slot.oldest}'"""
+            )
 
 
 def _verifier(password: str) -> str:

@@ -1,8 +1,7 @@
-"""Carries out a promotion, and takes it back if the server never becomes writable.
+"""Does PostgreSQL's part of a promotion, and proves whether the server has ever been writable.
 
 Theory of operation. The copy first replays all that it has confirmed. So its new timeline cannot begin before that, and
-a copy that cannot do it fails while the record is unchanged. The notes then keep the former record until the server is
-writable. So a later keeper can give the entitlement back, too.
+a copy that cannot do it fails while the record is unchanged. `Promoting` has the order of the other steps.
 """
 
 from __future__ import annotations
@@ -12,14 +11,15 @@ from contextlib import suppress
 from typing import Final
 
 from agents.postgresql import logical, origins
+from agents.postgresql.control import lsn_text
 from agents.postgresql.instance import Instance
 from agents.postgresql.primary import keep_slots
 from agents.postgresql.server import LOOK_S, PATIENCE_S, Server
 from agents.replicated import rules
-from agents.replicated.cluster import Cluster, NotNow, View
-from agents.replicated.facts import Hold, Report
-from agents.replicated.record import Record
-from agents.replicated.rules import Do, Knowledge, Step, Store, WaitFor
+from agents.replicated.cluster import Cluster, NotNow, Replaying, View
+from agents.replicated.facts import Hold, Past, Position
+from agents.replicated.promotion import Promoting
+from agents.replicated.rules import Knowledge, Step, WaitFor
 from agents.sdk import AgentFailure
 
 ARCHIVE_S: Final = 10.0
@@ -28,28 +28,29 @@ _END_READERS: Final = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND state <> 'idle'"""
 
 
-class Promotion:
+class Promotion(Promoting):
     def __init__(self, server: Server, cluster: Cluster, instance: Instance) -> None:
+        super().__init__(server.given.node, cluster, server.folder, server.log)
         self._server = server
         self._folder = server.folder
-        self._cluster = cluster
         self._instance = instance
-        self._me = server.given.node
-        self._before: Record | None = None
-        self._watched = False
         self._fetching: tuple[float, int] | None = None
-
-    @property
-    def is_open(self) -> bool:
-        """Whether a promotion has begun, and is neither finished nor taken back."""
-        return (self._before or self._folder.notes.attempt) is not None
+        self._moved: tuple[Position | None, float] = None, 0.0
 
     def prepare(self, *, chosen: bool) -> None:
-        """Raise NotNow until the copy has replayed all that it has confirmed."""
-        copy = self._instance.copy
-        if rules.must_replay(copy, chosen=chosen) or self._instance.has_stray_target:
+        """Raise NotNow until the copy has replayed all that it has confirmed, and Replaying while it gets on."""
+        instance, copy, now_s = self._instance, self._instance.copy, time.monotonic()
+        if copy.position != self._moved[0]:
+            self._moved = copy.position, now_s
+        still_s = now_s - self._moved[1]
+        if rules.must_replay(copy, chosen=chosen) or instance.has_stray_target:
             self.hurry()
+            if copy.position and copy.unreplayed and still_s < self._server.given.server_timeout:
+                raise Replaying(f"it has {(copy.received - copy.position.lsn) / 1e6:,.1f} MB of WAL left to replay")
             raise NotNow(f"it has not replayed all that it has confirmed{copy.hold and f' ({copy.hold})'}")
+        # A restarted server finds the end of its WAL only by replaying it.
+        if copy.position and self._server.connection and not (instance.end or copy.hold) and still_s < PATIENCE_S:
+            raise Replaying(f"it replays the WAL on its disk, and is at {lsn_text(copy.position.lsn)}")
 
     def hurry(self) -> None:
         """End whatever holds the replay back."""
@@ -68,29 +69,18 @@ class Promotion:
             self._server.query("SELECT pg_wal_replay_resume()")
 
     def carry_out(self, steps: tuple[Step, ...], view: View, known: Knowledge, deadline: float) -> None:
-        server, folder = self._server, self._folder
-        if known.record and server.connection is not None:
+        if known.record and self._server.connection is not None:
             # The checkpoint after the promotion would remove WAL that the others need.
-            keep_slots(server, view.nodes, known.record.entitled)
-        for step in steps:
-            match step:
-                case Store(record):
-                    # An earlier Store may have failed and yet taken effect.
-                    if not (self._before and rules.is_promoting(self._me, known.record, self._before)):
-                        self._before = known.record or record
-                    self._cluster.store(record, view)
-                    notes = rules.learn(folder.notes, [Report(record)])
-                    past = notes.past._replace(led=True)
-                    if self._instance.is_resting:
-                        past = past._replace(end=folder.control().checkpoint)
-                    folder.note(notes._replace(era=record.era, attempt=self._before, past=past))
-                    server.log(f"stored {record.text()}")
-                case WaitFor(names):
-                    server.settings.wait_for(names)
-                    server.reload()
-                case Do.PROMOTE:
-                    self._watched = True
-                    self._open(deadline)
+            keep_slots(self._server, view.nodes, known.record.entitled)
+        super().carry_out(steps, view, known, deadline)
+
+    def _stored(self, past: Past) -> Past:
+        end = self._folder.control().checkpoint if self._instance.is_resting else past.end
+        return past._replace(led=True, end=end)
+
+    def _wait_for(self, step: WaitFor) -> None:
+        self._server.settings.wait_for(step.names)
+        self._server.reload()
 
     def _open(self, deadline: float) -> None:
         server, instance = self._server, self._instance
@@ -119,32 +109,21 @@ class Promotion:
             time.sleep(LOOK_S)
         self._folder.forbid_writable_start()
 
-    def settle(self, view: View, known: Knowledge) -> None:
-        """End an open promotion: note its success, or stop the server and give the entitlement back."""
-        folder, instance = self._folder, self._instance
-        before, past = self._before or folder.notes.attempt, folder.notes.past
-        assert before is not None
-        back = None
-        if instance.is_writable:
-            folder.forbid_writable_start()
-            folder.end_restore()
-            self._server.settings.forget_targets()
-            past = past._replace(doubtful=False)
-        elif known.record and rules.is_promoting(self._me, known.record, before):
-            instance.halt()
-            began = folder.newest_history() > past.timeline > 0
-            untouched = past.led is not True  # The Store has failed, or its note.
-            if untouched or origins.never_writable(past, folder.control(), began_timeline=began, watched=self._watched):
-                folder.forbid_writable_start()
-                # The next primary begins a timeline with the same number.
-                past = past._replace(failed=True, outside=past.outside or (began and not untouched))
-                back = rules.given_back(known.record, before)
-        # The note comes first. After a Store whose answer is lost, this node could take itself for the only one.
-        notes = rules.learn(folder.notes, [Report(back)])._replace(attempt=None, past=past)
-        try:
-            folder.note(notes)
-        finally:
-            self._before, self._watched = None, False
-            if back is not None:  # also with a full disk, which may be the cause
-                self._cluster.store(back, view)
-                self._server.log(f"the promotion has failed; stored {back.text()}")
+    def _succeeded(self, past: Past) -> Past | None:
+        if not self._instance.is_writable:
+            return None
+        self._folder.forbid_writable_start()
+        self._folder.end_restore()
+        self._server.settings.forget_targets()
+        return past._replace(doubtful=False)
+
+    def _halt(self, past: Past, *, watched: bool) -> Past | None:
+        folder = self._folder
+        self._instance.halt()
+        began = folder.newest_history() > past.timeline > 0
+        untouched = past.led is not True  # The Store has failed, or its note.
+        if not (untouched or origins.never_writable(past, folder.control(), began_timeline=began, watched=watched)):
+            return None
+        folder.forbid_writable_start()
+        # The next primary begins a timeline with the same number.
+        return past._replace(outside=past.outside or (began and not untouched))

@@ -7,12 +7,12 @@ import re
 import signal
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from agents.postgresql import replay, shared, wire
+from agents.postgresql import replay, shared, trial, wire
 from agents.postgresql.control import LIMITS, lsn_of
 from agents.postgresql.folder import Folder
 from agents.postgresql.origins import TARGETS
@@ -32,6 +32,10 @@ PATIENCE_S: Final = 1.0
 """Time after which a shutdown or a promotion wakes processes that somebody has suspended."""
 IMMEDIATE_S: Final = 3.0
 """Time for an immediate shutdown. SIGKILL follows."""
+SEARCHED_BYTES: Final = 1 << 20
+"""The end of a log in which the agent looks for cancelled commits."""
+_CANCELLED: Final = "canceling wait for synchronous replication"
+_TOO_MANY_CONNECTIONS: Final = "53300"
 _SESSION: Final = {
     "database": "postgres",
     "application_name": "vigil keeper",
@@ -39,6 +43,8 @@ _SESSION: Final = {
     "statement_timeout": "0",
     "default_transaction_read_only": "off",
     "default_transaction_isolation": "read committed",
+    "session_preload_libraries": "",
+    "local_preload_libraries": "",
     "client_min_messages": "error",
     "log_statement": "none",
     "log_min_duration_statement": "-1",
@@ -58,12 +64,15 @@ _LIMITS: Final = f"""WITH files AS (SELECT * FROM pg_file_settings) SELECT name,
 
 
 class Seen(NamedTuple):
+    """`complete`: this run has streamed, so its disk has no WAL beyond `received`."""
+
     writable: bool
     position: Position
     received: int
     streaming: bool = False
     hold: Hold = Hold.NONE
     targeted: bool = False
+    complete: bool = False
 
 
 class Server:
@@ -122,9 +131,8 @@ class Server:
         given, folder = self.given, self.folder
         if self._shared is None:
             wanted = shared.parse(given.settings)
-            # One wrong value would keep all copies from starting.
-            suspects = {} if self._accepts(wanted) else wanted
-            self.rejected = tuple(name for name, value in suspects.items() if not self._accepts({name: value}))
+            self.rejected = tuple(self._sift(wanted))
+            self.settings.change({}, self.settings.written({name: wanted[name] for name in self.rejected}))
             self._shared = {name: value for name, value in wanted.items() if name not in self.rejected}
             if delay_ms := given.delays_ms.get(given.node):
                 self._shared["recovery_min_apply_delay"] = f"{delay_ms}ms"
@@ -135,10 +143,30 @@ class Server:
         folder.note(folder.notes._replace(shared=tuple(sorted(names))))
         return changed
 
-    def _accepts(self, values: Mapping[str, str]) -> bool:
-        with suppress(AgentFailure):
-            return not values or bool(self.configured("port", values))
-        return False
+    def _sift(self, wanted: Mapping[str, str]) -> dict[str, str]:
+        """Return the settings with which no copy would start, each with the reason."""
+        written = self.settings.written(wanted)
+        if written == wanted.keys() and self.connection is not None:
+            return {}  # They were tried before they were written, and each start tries them again.
+        removed = written.union(self.folder.notes.shared - wanted.keys())
+        found = trial.sift(wanted, lambda values: self.objection(values, removed), self._syntax_error)
+        for name, reason in found.items():
+            self.log(f"the setting {name} is left out: {reason}")
+        return found
+
+    def objection(self, values: Mapping[str, str], removed: Collection[str] = ()) -> str:
+        """Return why the server would not start with its files and these values; empty if it would."""
+        try:
+            return shared.hindrance(values) or trial.objection(self.given, self.account, values, removed)
+        except OSError as error:
+            return f"no trial is possible: {error}"
+
+    def _syntax_error(self, values: Mapping[str, str]) -> str:
+        try:
+            self.configured("port", values)
+        except AgentFailure as error:
+            return str(error)
+        return shared.hindrance(values)
 
     def limits(self) -> dict[str, int]:
         """Return the configured values of `LIMITS`. Each costs a process, unless the server can be asked."""
@@ -249,6 +277,16 @@ class Server:
         errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) +(?!the database system is|terminating)(.*)", lines)
         return f"{f': {errors[-1]}' if errors else ''} (see {self.given.log_path})"
 
+    def has_cancelled_a_wait(self) -> bool:
+        """Return whether the log of the last term shows a commit whose client was told of it without a standby.
+
+        A client that cancels its waiting commit gets a warning, and success.
+        """
+        collected = (line.partition(" ")[2] for line in read(self.folder.path / "current_logfiles").splitlines())
+        logs = (self.given.log_path, *(self.folder.path / each for each in collected))
+        ends = ("\n".join(last_lines(each, SEARCHED_BYTES)) for each in logs if each.is_file())
+        return any(_CANCELLED in each.rpartition("is ready to accept connections")[2] for each in ends)
+
     def connection_error(self) -> str:
         """Return why a standby could not connect or stream, according to the end of its log."""
         lines = "\n".join(last_lines(self.given.log_path)[-8:])
@@ -258,7 +296,20 @@ class Server:
     # --- SQL
 
     def connect(self, **more: str) -> Connection:
-        return Connection(self._socket, {"user": self.given.user, **_SESSION, **more}, self.given.server_timeout)
+        """Log in. If the clients have all connections, this takes one of those for replication, which speak SQL too."""
+        settings = {"user": self.given.user, **_SESSION, **more}
+        try:
+            return Connection(self._socket, settings, self.given.server_timeout)
+        except SqlError as error:
+            if error.state != _TOO_MANY_CONNECTIONS:
+                raise
+        return Connection(self._socket, settings | {"replication": "database"}, self.given.server_timeout)
+
+    def begin_login(self, name: str) -> Connection:
+        """Return a connection that loads what a client's does. Its `rows` wait for the end of the login."""
+        own = {each: value for each, value in _SESSION.items() if not each.endswith("_preload_libraries")}
+        settings = {"user": self.given.user, **own, "application_name": name}
+        return Connection(self._socket, settings, self.given.server_timeout, patient=True)
 
     def disconnect(self) -> None:
         if self.connection is not None:
@@ -298,7 +349,8 @@ class Server:
                 return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
             position = self._position(lsn_of(replayed), int(timeline or 0))
             hold = replay.hold_of(*waits.partition(" ")[::2])
-            return Seen(False, position, max(position.lsn, lsn_of(received)), bool(timeline), hold, bool(target))
+            end = max(position.lsn, lsn_of(received))
+            return Seen(False, position, end, bool(timeline), hold, bool(target), bool(received))
         except (TimeoutError, BlockingIOError):
             self._hangs = True
             raise AgentFailure(f"PostgreSQL has not answered for {self.given.server_timeout:g} s") from None

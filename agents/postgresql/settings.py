@@ -72,6 +72,11 @@ class Settings:
         found = re.findall(rf"(?m)^{name} = '(.*)'$", read(self._file))
         return str(found[-1]) if found else ""
 
+    def written(self, values: Mapping[str, str]) -> set[str]:
+        """Return the names of the settings that the file already has with these values."""
+        lines = read(self._file).splitlines()
+        return {name for name, value in values.items() if _line(name, value) in lines}
+
     def waited(self) -> WaitFor:
         """Return the standbys for which each commit waits. A list that somebody else has written guarantees none."""
         text = self.value(LIST)
@@ -82,10 +87,8 @@ class Settings:
     def change(self, values: Mapping[str, str], removed: Collection[str] = ()) -> bool:
         """Write settings. Return whether the file has changed."""
         lines = read(self._file).splitlines()
-        wanted = [line for line in lines if re.split(r"[\s=]", line.strip().lower())[0] not in {*values, *removed}]
-        for name, value in values.items():
-            escaped = value.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n")
-            wanted.append(f"{name} = '{escaped}'")
+        wanted = without(lines, {*values, *removed})
+        wanted += (_line(name, value) for name, value in values.items())
         return sorted(wanted) != sorted(lines) and _write_lines(self._file, wanted)
 
     def admit(self, hba: Path, addresses: Iterable[str]) -> bool:
@@ -125,6 +128,11 @@ class Settings:
         return " ".join(name + "=" + re.sub(r"[\\' ]", r"\\\g<0>", str(value)) for name, value in pairs)
 
 
+def without(lines: Iterable[str], names: Collection[str]) -> list[str]:
+    """Return the lines of a configuration that set none of these."""
+    return [line for line in lines if re.split(r"[\s=]", line.strip().lower())[0] not in names]
+
+
 def is_settled(path: Path) -> bool:
     return path.exists() and abs(time.time() - path.stat().st_mtime) >= SETTLED_S
 
@@ -138,6 +146,11 @@ def slot_of(node: str) -> str:
     """Return the name of a node's replication slot. It may have 63 lower-case letters, digits and underscores."""
     plain = re.sub("[^a-z0-9]", "_", node)[:40]
     return SLOT_PREFIX + (plain if plain == node else f"{plain}_{zlib.crc32(node.encode()):08x}")
+
+
+def _line(name: str, value: str) -> str:
+    escaped = value.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n")
+    return f"{name} = '{escaped}'"
 
 
 def _rule(databases: str, role: str, address: str) -> str:

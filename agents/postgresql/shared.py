@@ -14,6 +14,8 @@ OWN: Final = re.compile(
     "|sync_replication_slots|synchronized_standby_slots"
 )
 """The settings that the agent makes, or that belong to one node."""
+FOR_A_COPY: Final = 2
+"""Number of senders and of slots that pg_basebackup needs."""
 _NAME: Final = re.compile(r"[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?")
 
 
@@ -33,6 +35,16 @@ def of_words(words: Iterable[str]) -> dict[str, str]:
             raise ValueError(f"{name} belongs to the agent; see its parameters in crm help agents/postgresql")
         found[name] = value
     return found
+
+
+def hindrance(values: Mapping[str, str]) -> str:
+    """Return why no standby could be copied with these settings, although a server starts; empty if one could."""
+    if values.get("wal_level", "").lower() == "minimal":
+        return "wal_level is minimal; expected replica or logical"
+    for name in ("max_wal_senders", "max_replication_slots"):
+        if values.get(name, "").isdecimal() and int(values[name]) < FOR_A_COPY:
+            return f"{name} is {values[name]}; expected at least {FOR_A_COPY}"
+    return ""
 
 
 def text_of(values: Mapping[str, str]) -> str:

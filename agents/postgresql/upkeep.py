@@ -22,11 +22,15 @@ _SETTINGS: Final = """SELECT name, vartype, CASE WHEN source = 'session' THEN re
 
 
 class Upkeep:
-    """The results of the last look are the fields of `Sight`, and `unsynced`."""
+    """The results of the last look are the fields of `Sight`, `unsynced`, and `fatal`.
+
+    `fatal`: the pending settings, if the server would not start with them.
+    """
 
     def __init__(self, server: Server) -> None:
         self.settings: dict[str, str] = {}
         self.pending: tuple[str, ...] = ()
+        self.fatal: tuple[str, ...] = ()
         self.lowers = False
         self.applied = ""
         self.unsynced = ""
@@ -34,22 +38,28 @@ class Upkeep:
         self._session: object = None
         self._hba = Path()
         self._inspected_s = 0.0
+        self._tried: object = None
 
-    def work(self, addresses: Iterable[str]) -> None:
-        """Do one round. The server must be connected."""
+    def work(self, addresses: Iterable[str], *, hands_off: bool = False) -> None:
+        """Do one round. The server must be connected. `hands_off`: only look."""
         server, is_new = self._server, self._session is not self._server.connection
         if is_new:
             self._hba, self._session = Path(server.query("SHOW hba_file")[0][0]), server.connection
         # Others write pg_hba.conf, too, and one of them may be at it.
-        if (is_new or is_settled(self._hba)) and server.settings.admit(self._hba, addresses):
+        if not hands_off and (is_new or is_settled(self._hba)) and server.settings.admit(self._hba, addresses):
             server.reload()
         if is_new or time.monotonic() > self._inspected_s + INSPECT_S:
             self._inspected_s = time.monotonic()
-            if was_reset := not server.settings.value("max_slot_wal_keep_size"):  # as by ALTER SYSTEM RESET ALL
-                server.settings.prepare()
-            if server.share_settings() or was_reset:
-                server.reload()
+            if not hands_off:
+                self._keep_settings()
             self._inspect()
+
+    def _keep_settings(self) -> None:
+        server = self._server
+        if was_reset := not server.settings.value("max_slot_wal_keep_size"):  # as by ALTER SYSTEM RESET ALL
+            server.settings.prepare()
+        if server.share_settings() or was_reset:
+            server.reload()
 
     def _inspect(self) -> None:
         server = self._server
@@ -58,9 +68,20 @@ class Upkeep:
             name: checksum(value) if kind == "string" else value for name, kind, value, _, given in rows if given == "t"
         }
         self.pending = tuple(row[0] for row in rows if row[3] == "t")
+        self._try_pending({row[0]: row[2] for row in rows if row[3] == "t"})
         in_force = server.limits_in_force()
         self.lowers = any(value < in_force[name] for name, value in server.limits().items())
         self.applied = checksum(server.given.settings)
         [[fsync, pages]] = server.query("SELECT current_setting('fsync'), current_setting('full_page_writes')")
         values = {"fsync": fsync, "full_page_writes": pages}
         self.unsynced = ", ".join(f"{name}=off" for name, value in values.items() if value == "off")
+
+    def _try_pending(self, in_force: dict[str, str]) -> None:
+        """Try the settings that wait for a restart, whoever has written them."""
+        server = self._server
+        files = in_force and (in_force, server.query("SELECT name, setting FROM pg_file_settings ORDER BY seqno"))
+        if files != self._tried:
+            self._tried, reason = files, server.objection({}) if in_force else ""
+            self.fatal = tuple(in_force) if reason and not server.objection(in_force) else ()
+            if self.fatal:
+                server.log(f"PostgreSQL would not start again: {reason}")

@@ -28,14 +28,18 @@ class SqlError(AgentFailure):
 class Connection:
     """Each method can raise SqlError or OSError. After OSError the connection is of no more use."""
 
-    def __init__(self, path: str, settings: Mapping[str, str], timeout_s: float) -> None:
+    def __init__(self, path: str, settings: Mapping[str, str], timeout_s: float, *, patient: bool = False) -> None:
+        """`patient`: leave the end of the login to `rows`, which then waits without a limit."""
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout_s)
         try:
             self._socket.connect(path)
             body = "".join(f"{name}\0{value}\0" for name, value in settings.items()).encode() + b"\0"
             self._socket.sendall(struct.pack("!ii", len(body) + 8, _VERSION) + body)
-            self.rows()
+            if patient:
+                self._socket.settimeout(None)
+            else:
+                self.rows()
         except (OSError, SqlError):
             self.close()
             raise

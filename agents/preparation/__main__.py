@@ -17,6 +17,8 @@ _SERVICES: Final = {"postgresql": postgresql, "mariadb": mariadb, "redis": redis
 
 
 def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
+    if step == "room":
+        return asdict(_SERVICES[service].room(job))
     if step != "inspect":
         password = getattr(_SERVICES[service], step)(job)
         run("sync", "--file-system", "/etc")  # After a power cut, the distribution must not start the database again.

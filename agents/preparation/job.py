@@ -40,3 +40,11 @@ class Found:
     has_data: bool = False
     """False only if the database is certainly unused."""
     running: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Room:
+    """The size that a copy of a machine's database would have, and the free space in its folder."""
+
+    size_bytes: int
+    free_bytes: int

@@ -20,6 +20,8 @@ from typing import Final
 from agents import catalog, syscalls
 from agents.paths import AgentPaths
 from agents.preparation.job import Obstacle
+from agents.replicated import aside
+from agents.replicated.complaints import first_error
 
 LOOK_AGAIN_S: Final = 0.2
 REACH_LIMIT_S: Final = 10
@@ -37,7 +39,7 @@ def run(*command: object, variables: Mapping[str, str] | None = None, text: str 
         errors="replace",
     )
     if ended.returncode != 0:
-        said = (ended.stderr or ended.stdout).strip().rpartition("\n")[2]
+        said = first_error((ended.stderr or ended.stdout).splitlines())
         raise Obstacle(f"{command[0]} failed: {said or f'exit code {ended.returncode}'}")
     return ended.stdout.strip()
 
@@ -153,10 +155,16 @@ class Server:
             file.write(text)
         Path(file.name).replace(path)
 
-    def set_aside(self) -> Path | None:
-        """Move the data of the stopped server to a new folder, and return it. The old one may be a mount point."""
-        if entries := [each for each in self.folder.glob("*") if each.name != "lost+found"]:
-            name = f"{self.folder.name}.before-vigil.{time.strftime('%Y%m%d')}."
-            run("mv", "--", *entries, aside := tempfile.mkdtemp(prefix=name, dir=self.folder.parent))
-            return Path(aside)
-        return None
+    def set_aside(self, prefix: str = "") -> Path | None:
+        """Move the data of the stopped server to a new folder on their file system, and return it."""
+        place = self.folder.resolve()
+        if not (content := [each for each in aside.content(place) if not aside.is_mount_point(each)]):
+            return None
+        target = aside.new_folder(place, f"before-vigil.{time.strftime('%Y%m%d.%H%M%S')}", prefix)
+        for each in (target.parent, target):
+            if not each.exists():
+                each.mkdir(0o700)
+                os.chown(each, place.stat().st_uid, place.stat().st_gid, follow_symlinks=False)
+        aside.label(target)
+        run("mv", "-t", target, "--", *content)
+        return target

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import hashlib
+import re
 from pathlib import Path
 
+from agents.mariadb.copying import size_of_copy
 from agents.mariadb.folder import is_used
 from agents.mariadb.options import Options
-from agents.preparation.job import Found, Job
+from agents.preparation.job import Found, Job, Obstacle, Room
 from agents.preparation.machine import Server, earlier_cluster, run
+from agents.replicated import aside
+from agents.replicated.account import Account
 
 
 def _server(options: Options) -> Server:
@@ -19,7 +24,32 @@ def inspect(job: Job) -> Found:
     problems = [*options.problems(server.folder), *server.problems(), *earlier_cluster(Path(f"{server.folder}.vigil"))]
     # A member of an earlier version lacks the agent, and so differs.
     shared = {"version": f"{options.version} with ocf:vigil:MariaDB", "folder": str(server.folder), "port": server.port}
+    try:
+        shared["keys for encrypted tables"] = _keys(options, server)
+    except OSError as error:
+        problems.append(f"{server.user} cannot read its file_key_management_filename: {error}")
     return Found(problems, shared, is_used(server.folder), bool(server.processes()))
+
+
+def _keys(options: Options, server: Server) -> str:
+    """Describe the keys for encryption at rest. A copy can be read only with those of its source."""
+    if not (name := options.values.get("file_key_management_filename")):
+        plugins = {each.partition("_key_management")[0] for each in options.values if "_key_management" in each}
+        return " and ".join(f"{each}_key_management" for each in sorted(plugins)) or "none"
+    file = server.folder / name
+    if file.resolve().is_relative_to(server.folder.resolve()):
+        raise Obstacle(f"its file_key_management_filename is in {server.folder}, which a copy replaces; move the file")
+    with Account(server.user).acting():
+        content = file.read_bytes()
+    if options.values.get("file_key_management_filekey"):
+        return "an encrypted file_key_management_filename"  # Its salt can differ, although the keys are equal.
+    keys = sorted(re.findall(rb"(?m)^\s*(\d+;[0-9a-f]+)", content.lower()))
+    return f"a file_key_management_filename with the checksum {hashlib.sha256(b' '.join(keys)).hexdigest()[:8]}"
+
+
+def room(job: Job) -> Room:
+    folder = Options().datadir
+    return Room(size_of_copy(folder) + aside.used_bytes(folder.glob("ib_logfile*")), aside.free_bytes(folder))
 
 
 def offer(job: Job) -> str:

@@ -14,11 +14,12 @@ from typing import Any
 from agents.postgresql import layouts
 from agents.postgresql.agent import OLDEST_VERSION
 from agents.postgresql.control import LIMITS
-from agents.postgresql.folder import Folder, relink
+from agents.postgresql.folder import SKIPPED, Folder, relink
 from agents.postgresql.parameters import Parameters
 from agents.preparation import network
-from agents.preparation.job import Found, Job, Obstacle
+from agents.preparation.job import Found, Job, Obstacle, Room
 from agents.preparation.machine import Server, earlier_cluster, has_systemd, need, run
+from agents.replicated import aside
 from agents.replicated.account import Account
 from agents.replicated.files import read
 from agents.sdk import AgentFailure
@@ -104,13 +105,18 @@ def copy(job: Job) -> None:
     _take_over(instance)
     server = _server(instance)
     link = server.folder / "pg_wal"
-    wal = link.resolve() if link.is_symlink() else None
-    aside = server.set_aside()
-    if wal is not None and aside is not None:
-        # The link stays, and tells the agent where the WAL of the new copy belongs.
-        if wal_aside := replace(server, folder=wal).set_aside():
-            relink({server.folder: aside, wal: wal_aside})
-        link.symlink_to(wal)
+    wal = link.resolve() if link.is_symlink() or aside.is_mount_point(link) else None
+    former = server.set_aside(SKIPPED)
+    if wal is not None and former is not None:
+        if former_wal := replace(server, folder=wal).set_aside(SKIPPED):
+            relink({server.folder.resolve(): former, wal: former_wal})
+        if not link.exists():  # The link tells the agent where the WAL of the new copy belongs.
+            link.symlink_to(wal)
+
+
+def room(job: Job) -> Room:
+    folder = Path(_instance(job)["pgdata"])
+    return Room(aside.used_bytes((folder / "base", folder / "global")), aside.free_bytes(folder))
 
 
 def finish(job: Job) -> None:

@@ -2,20 +2,23 @@
 
 Theory of operation. A repair is a generator that yields while a program works. It notes each stage before it begins
 it, so half-changed data never run. Former data are moved aside, not deleted. Only an unfinished copy is deleted at
-once, and superseded data when their replacement is entitled.
+once. Superseded data are deleted when their replacement is entitled, or earlier if it needs their room. Kept data are
+never deleted: without room beside them, the copy waits, and the server runs on.
 """
 
 from __future__ import annotations
 
 import subprocess
 import time
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
+from agents.replicated import aside
 from agents.replicated.account import Account
+from agents.replicated.complaints import first_error_in
 from agents.replicated.facts import Stage
-from agents.replicated.files import Notebook, last_lines
+from agents.replicated.files import Notebook
 from agents.replicated.record import Condition
 from agents.sdk import AgentFailure
 
@@ -69,21 +72,40 @@ class Background:
     def enter(self, stage: Stage) -> None:
         self._notebook.note(self._notebook.notes._replace(stage=stage))
 
+    def _check_room(self, sizes: Mapping[Path, int], content: Iterable[Path], *, disposable: bool) -> None:
+        """Raise AgentFailure unless the present data can be set aside, and new ones of these sizes then fit."""
+        content = list(content)
+        if mounted := next(filter(aside.is_mount_point, content), None):
+            raise AgentFailure(f"{mounted} is a mount point inside the data, so they cannot be set aside; unmount it")
+        former = [*map(Path, self._notebook.notes.superseded), *(content if disposable else ())]
+        if lack := aside.lack_of_room(sizes, former):
+            kept = "" if disposable or not content else ". The present data are kept, because the primary may lack some"
+            raise AgentFailure(f"it waits for room: {lack}{kept}")
+
+    def _make_room(self, sizes: Mapping[Path, int]) -> Iterator[None]:
+        """Delete the superseded data now, if the new ones do not fit beside them."""
+        if (former := self._notebook.notes.superseded) and (lack := aside.lack_of_room(sizes)):
+            self._log(f"deleting {', '.join(former)}, because {lack}")
+            yield from self._run("rm", "-rf", "--", *former)
+            self._notebook.note(self._notebook.notes._replace(superseded=()))
+
     def _set_aside(
-        self, place: Path, content: list[Path], *, superseded: bool, precious: bool
+        self, place: Path, content: list[Path], *, superseded: bool, precious: bool, prefix: str = ""
     ) -> Generator[None, None, Path]:
-        """Move files to a new folder beside their own, and return it."""
+        """Move files to a new folder on the file system of a place, and return it."""
         folder = self._notebook
-        aside = Path(f"{place}.aside-{time.strftime('%Y%m%dT%H%M%S')}")
-        self._account.make_folder(aside)
+        target = aside.new_folder(place, f"aside-{time.strftime('%Y%m%dT%H%M%S')}", prefix)
+        self._account.make_folder(target.parent)
+        self._account.make_folder(target)
+        aside.label(target)
         if superseded:
-            folder.note(folder.notes._replace(superseded=(*folder.notes.superseded, str(aside))))
+            folder.note(folder.notes._replace(superseded=(*folder.notes.superseded, str(target))))
         elif precious:
-            folder.note(folder.notes._replace(kept=(*folder.notes.kept, str(aside))))
-        self._log(f"moving the contents of {place} to {aside}")
-        yield from self._run("mv", "-t", aside, "--", *content)
-        yield from self._run("sync", "--file-system", aside)
-        return aside
+            folder.note(folder.notes._replace(kept=(*folder.notes.kept, str(target))))
+        self._log(f"moving the contents of {place} to {target}")
+        yield from self._run("mv", "-t", target, "--", *content)
+        yield from self._run("sync", "--file-system", target)
+        return target
 
     def _run(self, *words: object) -> Iterator[None]:
         with self._output.open("wb") as output:
@@ -91,5 +113,4 @@ class Background:
         while process.poll() is None:
             yield
         if process.returncode:
-            lines = last_lines(self._output) or [f"{words[0]} has ended with {process.returncode}"]
-            raise AgentFailure(next((line for line in lines if "error:" in line), lines[-1]))
+            raise AgentFailure(first_error_in(self._output) or f"{words[0]} has ended with {process.returncode}")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -47,7 +48,8 @@ class Members(Cluster):
         version = str(len(group.records))
         restored = frozenset(name for name, own in values.items() if own.get("db-take-over") == "restore")
         own = values[self._given.node]
-        return View(tuple(values), frozenset(values), group.record, version, reports, own, restored=restored)
+        view = View(tuple(values), frozenset(values), group.record, version, reports, own, restored=restored)
+        return view._replace(maintenance=group.maintenance)
 
     def addresses(self) -> dict[str, str]:
         return {name: node.address for name, node in self._group.nodes.items()}
@@ -201,6 +203,7 @@ class Node:
 class Group:
     node_kind = Node
     table = "t"
+    maintenance = False
 
     def __init__(self, home: Path, size: int, parameters: dict[str, str]) -> None:
         with socket.create_server(("127.0.0.1", 0)) as free:
@@ -252,6 +255,15 @@ class Group:
     def switch(self, old: Node, new: Node) -> None:
         assert old.ask("demote") == ""
         new.promote()
+
+    def crash_ahead(self, primary: Node) -> None:
+        """Crash a primary that has WAL which its standby lacks. It then needs a rewind."""
+        primary.keeper.end_term()
+        primary.keeper, sender = None, int(primary.sql("SELECT pid FROM pg_stat_replication"))
+        os.kill(sender, signal.SIGSTOP)
+        primary.sql("SET synchronous_commit = local", "CREATE TABLE unconfirmed (n int)")
+        os.kill(sender, signal.SIGKILL)
+        primary.crash()
 
     def write(self) -> None:
         assert self.record is not None

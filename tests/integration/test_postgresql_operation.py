@@ -5,12 +5,14 @@ from __future__ import annotations
 import os
 import signal
 import socket
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from http.client import HTTPConnection
 
+import bare_postgresql
 import pytest
 from bare_postgresql import PROGRAMS, group_of
 
+from agents.postgresql.wire import SqlError
 from agents.replicated import sight
 from agents.replicated.sight import Sight
 
@@ -51,6 +53,177 @@ def test_settings_reach_all_copies_and_a_wrong_one_harms_none():
             pair.until(lambda pending=pending: seen(n1).applied and seen(n1).pending == pending)
         n1.sql("ALTER SYSTEM RESET ALL", "SELECT pg_reload_conf()")
         pair.until(lambda: n1.sql("SELECT setting FROM pg_file_settings WHERE name = 'max_slot_wal_keep_size'"))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("programs", [PROGRAMS, pytest.param(NEWEST, marks=pytest.mark.needs(f"{NEWEST}/postgres"))])
+def test_a_setting_is_tried_before_it_can_stop_the_copies(programs, monkeypatch):
+    monkeypatch.setattr(bare_postgresql, "PROGRAMS", programs)
+    with group_of(bindir=programs) as pair:
+        n1, n2 = pair
+        pair.begin()
+        wrong = ("shared_preload_libraries", "session_preload_libraries", "max_connections", "ssl", "max_wal_senders")
+        values = " ".join(map("{}={}".format, wrong, ("typo", "typo", 2, "on", 0)))
+        reload(pair, settings=f"{values} max_locks_per_transaction=32")
+        pair.until(lambda: all(seen(node).pending == ("max_locks_per_transaction",) for node in pair))
+        assert [node.attributes["db-rejected"] for node in pair] == [", ".join(wrong)] * 2
+        assert 'shared_preload_libraries is left out: could not access file "typo"' in n2.log
+        n2.shell("echo \"shared_preload_libraries = 'typo'\" >> data/postgresql.auto.conf")  # as an earlier version did
+        pair.stop()
+        pair.start(n1)
+        pair.whole()
+        assert n1.sql("SHOW max_locks_per_transaction") == "32"
+
+        reload(pair, settings="max_locks_per_transaction=32")
+        n1.configure("max_connections = 3")
+        n1.sql("SELECT pg_reload_conf()")
+        pair.until(lambda: n1.attributes["db-rejected"] == "max_connections")
+
+
+@pytest.mark.extended
+def test_a_delayed_copy_keeps_its_wal_through_a_switchover():
+    with group_of(3, delayed="n3=1h", settings="wal_keep_size=0 min_wal_size=2MB max_wal_size=2MB") as group:
+        n1, n2, n3 = group
+        slot = "SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'vigil_n3'"
+        group.start(n1)
+        group.until(lambda: (n2.condition, n3.condition) == ("entitled", "reader"))
+        n1.sql("CREATE TABLE t (n int)", "SELECT pg_switch_wal()", "CHECKPOINT")
+        group.until(lambda: n2.sql(slot) == n1.sql(slot))
+        n3.stop()
+        for primary, successor in ((n1, n2), (n2, n1)):
+            for _ in range(3):
+                group.write()
+                primary.sql("SELECT pg_switch_wal()", "CHECKPOINT")
+                successor.sql("CHECKPOINT")
+            group.switch(primary, successor)
+            group.until(lambda primary=primary: primary.condition == "entitled" and len(group.record.entitled) == 2)
+        group.parameters["delayed"] = "n3=1s"
+        n3.start()
+        group.until(lambda: group.has_all(n3))
+        assert n3.log.count("vigil: copy from") == 1
+
+
+@pytest.mark.extended
+@pytest.mark.needs("pgbackrest")
+def test_pgbackrest_with_archive_async_gets_the_last_wal_of_a_former_primary():
+    with group_of() as pair:
+        n1, n2 = pair
+        own = "--lock-path=$PWD/../lock --log-level-file=off"
+        backrest = f"pgbackrest --stanza=db --repo1-path={n1.home}/repository {own} --pg1-path=$PWD"
+        push = f"test ! -e ../refuses && {backrest} --archive-async --spool-path=$PWD/../spool archive-push %p"
+        n1.configure("archive_mode = on", f"archive_command = '{push}'")
+        pair.begin()
+        n1.shell(f"touch refuses; cd data; {backrest} --pg1-port=$PGPORT --pg1-socket-path=$PGHOST stanza-create")
+        segments = [(pair.write(), n1.sql("SELECT pg_walfile_name(pg_switch_wal())"))[1] for _ in range(2)]
+        pair.switch(n1, n2)
+        pair.whole()
+        n1.shell("rm refuses")
+        pair.until(lambda: all(f"archived {name}" in n1.log for name in segments))
+        assert all(list(n1.home.glob(f"repository/archive/db/*/*/{name}-*")) for name in segments)
+
+
+@pytest.mark.extended
+def test_a_standby_returns_and_a_keeper_restarts_while_waiting_commits_have_all_connections():
+    with group_of(replication="strict", settings="max_connections=8") as pair, ExitStack() as clients:
+        n1, n2 = pair
+        pair.begin()
+        pair.crash_ahead(n1)
+        n2.promote()
+        pair.until(lambda: n2.sql("SELECT timeline_id FROM pg_control_checkpoint()") == "2")
+        n2.server.disconnect()
+        waiting = []
+        with suppress(SqlError):
+            while True:
+                waiting.append(clients.enter_context(closing(n2.connect())))
+                waiting[-1].send(f"CREATE TABLE t{len(waiting)} ()")
+        n2.start()
+        n1.start()
+        pair.until(lambda: all(each.has_answered() for each in waiting) and len(pair.record.entitled) == 2)
+        assert [each.rows() for each in waiting] == [[]] * len(waiting)
+
+
+@pytest.mark.extended
+def test_what_holds_the_writes_is_named_and_causes_no_failover():
+    with group_of(settings="max_connections=8", standby_timeout="2s") as pair, ExitStack() as clients:
+        n1, _ = pair
+        pair.begin()
+        pair.until(lambda: seen(n1).encrypted is False)
+
+        def named(text):
+            pair.until(lambda: n1.attributes["db-held"] == text)
+            assert n1.condition == "entitled"
+
+        with closing(n1.connect()) as writer:
+            writer.query("BEGIN; INSERT INTO t VALUES (0)")
+            pair.until(lambda: seen(n1).writing_s >= 3)
+            assert seen(n1).writer.startswith("a transaction of postgres in process")
+            writer.query("SELECT FROM pg_authid FOR UPDATE")
+            named("a lock holds the commits")
+        named("")
+        n1.sql("ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()")
+        named("default_transaction_read_only is on")
+        n1.sql("ALTER SYSTEM RESET default_transaction_read_only", "SELECT pg_reload_conf()")
+        for _ in range(4):
+            clients.enter_context(closing(n1.connect()))
+        named("all connections are in use")
+        clients.close()
+        named("")
+
+
+@pytest.mark.extended
+def test_in_maintenance_a_standby_is_left_alone_and_is_checked_afterwards():
+    with group_of() as pair:
+        _, n2 = pair
+        pair.begin()
+        pair.maintenance = True
+        n2.sql("ALTER SYSTEM RESET ALL", "SELECT pg_reload_conf()")
+        pair.until(lambda: pair.record.entitled == ("n1",))
+        pair.write()
+        assert n2.sql("SELECT count(*) FROM pg_file_settings WHERE sourcefile LIKE '%auto.conf'") == "0"
+        pair.maintenance = False
+        pair.whole()
+
+
+@pytest.mark.extended
+def test_a_cancelled_commit_is_kept():
+    with group_of(standby_timeout="100s") as pair:
+        n1, n2 = pair
+        pair.begin()
+        sender = int(n1.sql("SELECT pid FROM pg_stat_replication"))
+        os.kill(sender, signal.SIGSTOP)
+        with closing(n1.connect()) as client:
+            client.send("CREATE TABLE told AS SELECT 'acknowledged'")
+            pair.until(
+                lambda: n1.sql(
+                    "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^CREATE' AND wait_event = 'SyncRep'"
+                )
+            )
+            assert client.rows() == []
+        n1.sql("CHECKPOINT")
+        os.kill(sender, signal.SIGKILL)
+        n1.crash()
+        n2.promote()
+        n1.start()
+        pair.whole()
+        assert n1.kept("acknowledged")
+
+
+@pytest.mark.extended
+def test_a_replay_may_outlast_the_promotion():
+    with group_of(standby_timeout="100s") as pair:
+        n1, n2 = pair
+        pair.begin()
+        replay = int(n2.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'"))
+        os.kill(replay, signal.SIGSTOP)
+        pair.write()
+        n1.crash()
+        assert n2.ask("promote", 3) == ""
+        pair.until(lambda: n2.attributes["db-held"] and "left to replay" in seen(n2).problem)
+        assert ((n2.home / "verdict").read_text()[0], pair.record.primary) == ("8", "n1")
+        os.kill(replay, signal.SIGCONT)
+        pair.until(lambda: pair.record.primary == "n2" and not n2.attributes["db-held"])
+        pair.write()
+        assert pair.has_all(n2)
 
 
 def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():

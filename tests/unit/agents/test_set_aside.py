@@ -1,0 +1,60 @@
+"""Where former data go, whether a new copy fits, and which line of a tool is its error."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from agents.replicated import aside
+from agents.replicated.complaints import MAX_LENGTH, first_error
+
+MB = 10**6
+
+
+def test_data_go_beside_their_folder_and_never_into_a_used_one(tmp_path):
+    (data := tmp_path / "data").mkdir()
+    first = aside.new_folder(data, "aside-1")
+    first.mkdir()
+    assert (first.name, aside.new_folder(data, "aside-1").name) == ("data.aside-1", "data.aside-1-2")
+
+
+def test_the_data_of_a_mount_point_stay_inside_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(aside, "is_same_mount", lambda *_: False)
+    target = aside.new_folder(tmp_path, "aside-1", "skipped.")
+    assert target == tmp_path / ".vigil-aside/skipped.aside-1"
+    for each in (target, tmp_path / "lost+found", tmp_path / "app"):
+        each.mkdir(parents=True)
+    assert (aside.content(tmp_path), aside.holds_former_data(tmp_path)) == ([tmp_path / "app"], True)
+
+
+def test_folders_on_one_disk_share_its_room_and_only_disposable_data_add_to_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(aside, "free_bytes", lambda _: 54 * MB)
+    (old := tmp_path / "old").write_bytes(random.Random(1).randbytes(MB))
+    sizes = {tmp_path / "a": 10 * MB, tmp_path / "b/c": 10 * MB}
+    assert aside.lack_of_room({tmp_path: 10 * MB}) == ""
+    assert aside.lack_of_room(sizes) == f"a new copy needs 55 MB on the disk of {tmp_path}/a, which has 54 MB"
+    assert aside.lack_of_room(sizes, [old]) == ""
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ("[Note] InnoDB: cannot use liburing", "*0 [ERROR] InnoDB: no key", "[ERROR] init failed", "bye"),
+        ("[01] Streaming ./app/error.ibd", "*[00] Failed to connect to server", "Error in my_thread_global_end(): 1"),
+        ("[01] Copying ./error/failed_jobs.ibd", "*it is over", "Error in my_thread_global_end(): 1", ""),
+        ("pg_basebackup: warning: could not x", "*pg_basebackup: error: no slot", "pg_basebackup: removing contents"),
+        ("*mbstream: Can't create file 'a' (Errcode: 28)", "mbstream: failed to create file."),
+        ("P00   INFO: restore begins", "*P00  ERROR: [040]: unable to restore", "P00   INFO: aborted"),
+    ],
+)
+def test_the_first_real_error_is_the_reason(lines):
+    [wanted] = [each[1:] for each in lines if each.startswith("*")]
+    assert first_error(each.removeprefix("*") for each in lines) == wanted
+
+
+def test_any_output_gives_one_of_its_lines():
+    chance, words = random.Random(1), ("error:", "[Note]", "failed", "x" * 300, " ", "./error.ibd")
+    for _ in range(500):
+        lines = [" ".join(chance.choices(words, k=chance.randrange(4))) for _ in range(chance.randrange(5))]
+        assert first_error(lines) in ({each.strip()[:MAX_LENGTH] for each in lines} - {""} or {""})
