@@ -96,6 +96,10 @@ class Command(ABC, Generic[T_co]):
         """Return the costs that no plan shows. `cib`: before the change."""
         return ()
 
+    def live_costs(self, cib: _Element, cluster: Target) -> Iterable[Cost]:
+        """Return the costs that only a running cluster can tell. This must change nothing."""
+        return ()
+
 
 @dataclass(frozen=True)
 class Edit(Command[T]):

@@ -22,6 +22,8 @@ class Kind(StrEnum):
     """A standby is promoted although it lacks data."""
     DATA_BY_CLEANUP = "data-by-cleanup"
     """The same after a clean-up. Agents and timers clean up unattended, and cannot answer a refusal."""
+    LONG_WRITE = "long-write"
+    """A switchover ends a write that has been open for long, and its work is rolled back."""
     QUORUM = "quorum"
     """The nodes that stay have no quorum."""
     STRANDED = "stranded"
@@ -123,6 +125,7 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     Kind.TWO_WRITERS:     (_A,   _R,   _R,   _R,   _R,    _R),
     Kind.DATA:            (_A,   _R,   _A,   _R,   _A,    _R),
     Kind.DATA_BY_CLEANUP: (_A,   _W,   _A,   _,    _A,    _R),
+    Kind.LONG_WRITE:      (_A,   _R,   _A,   _,    _A,    _R),
     Kind.QUORUM:          (_A,   _R,   _A,   _,    _W,    _R),
     Kind.STRANDED:        (_A,   _R,   _A,   _,    _W,    _R),
     Kind.FENCING:         (_A,   _R,   _A,   _,    _W,    _R),

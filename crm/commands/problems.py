@@ -164,6 +164,19 @@ def _agents(root: _Element, scope: Scope) -> Iterator[Problem]:
     return _reported(checks.check_agents(root, scope.catalogue, scope.only))
 
 
+def _roles(root: _Element, scope: Scope) -> Iterator[Problem]:
+    """Yield the names in the parameters of a database that are no nodes. A node that an edit removes still counts."""
+    from crm.editing.review.values import values
+    from crm.policy.replicas.roles import unknown_nodes
+
+    documents = (root, scope.edit.base) if scope.edit else (root,)
+    nodes = {node.get("uname", "") for each in documents for node in each.iterfind("configuration/nodes/node")}
+    for primitive in root.iterfind("configuration/resources//primitive[@provider='vigil']") if nodes else ():
+        if primitive.get("type") in ("PostgreSQL", "MariaDB"):
+            for text in unknown_nodes(values(root, primitive, "instance_attributes"), nodes):
+                yield Problem.of(Kind.MISTAKE, "unknown-copy", f"primitive {primitive.get('id')}", text, Severity.ERROR)
+
+
 def _without_effect(root: _Element, scope: Scope) -> Iterator[Problem]:
     from crm.cib.settling import changed_pairs
     from crm.policy.settings import Settings
@@ -227,6 +240,7 @@ CHECKS: Final = (
     Check("relations", _relations, Use.EDIT | Use.VERIFY),
     Check("overridden", _overridden, Use.VERIFY),
     Check("agents", _agents, Use.EDIT | Use.STATEMENT | Use.VERIFY, needs_valid=False),
+    Check("roles", _roles, Use.EDIT | Use.VERIFY),
     Check("without effect", _without_effect, Use.EDIT),
     Check("traps", _traps, Use.ADVICE),
     Check("fencing", _fencing, Use.REHEARSAL),

@@ -48,6 +48,7 @@ def review(command: Command[object], cluster: Target, *, thorough: bool = False)
     after = deepcopy(before)
     command.assume(DocumentTarget(after, check=False))
     lost_votes, afterwards = departure.assume(command, cluster, after)
+    live = not isinstance(cluster, DocumentTarget)
     return Review(
         before,
         after,
@@ -55,9 +56,9 @@ def review(command: Command[object], cluster: Target, *, thorough: bool = False)
         thorough=thorough,
         departure=command.departure,
         later=(*command.later(), *afterwards),
-        own_costs=(*command.own_costs(before), *lost_votes),
+        own_costs=(*command.own_costs(before), *(command.live_costs(before, cluster) if live else ()), *lost_votes),
         data_loss=command.data_loss,
-        cluster=cluster if not isinstance(cluster, DocumentTarget) else None,
+        cluster=cluster if live else None,
     )
 
 

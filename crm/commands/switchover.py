@@ -59,3 +59,8 @@ class Switchover(OnResource["Switch"]):
             if data.agent == PGSQL:
                 locked = f"{PGSQL} does not let the old primary follow until you replace its data"
                 yield Cost(Kind.UNPROTECTED, f"{data.clone.id}: {locked} (crm help recipes/pgsql).")
+
+    def live_costs(self, cib: _Element, cluster: Target) -> Iterator[Cost]:
+        from crm.verbs import databases
+
+        return (Cost(Kind.LONG_WRITE, text) for text in databases.long_writes(cluster, cib, self.resource))

@@ -51,6 +51,7 @@ READING: Final = frozenset(
         "availability.record",
         "database.inspect",
         "files.list",
+        "database.room",
         "folders.inspect",
         "guest.inspect",
         *("fencing.devices", "fencing.monitor", "fencing.ask", "fencing.inspect", "fencing.probe"),

@@ -5,7 +5,8 @@ An order is a transient node attribute. The keeper deletes it when it has taken 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
@@ -13,19 +14,20 @@ from lxml import etree
 
 from agents.postgresql import shared
 from agents.replicated import sight
-from agents.replicated.record import COPY_ANEW, DOUBTFUL, PROPERTY, REJECTED, RESTORE, TAKE_OVER, parse
+from agents.replicated.record import COPY_ANEW, DOUBTFUL, PROPERTY, REJECTED, RESTORE, TAKE_OVER, Condition, parse
 from agents.replicated.sight import Sight
 from crm.api import errors
+from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.reasons.facts import last_words
-from crm.policy.replicas import copies, postgresql, records
+from crm.policy.replicas import copies, lifetime, postgresql, records
 from crm.policy.replicas.copies import Copies
 from crm.verbs import catching_up, hands_off
 from crm.verbs.catching_up import Tell
 from crm.verbs.problems import NOT_SO, VerbError
-from crm.verbs.resources import find, find_node, state_of
+from crm.verbs.resources import find, find_node, state_in, state_of
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
@@ -34,6 +36,8 @@ if TYPE_CHECKING:
 
 SETTINGS: Final = "settings"
 """The agent's parameter with the settings for all copies."""
+LONG_WRITE_S: Final = 3
+"""Age of an open write from which a switchover asks."""
 ORDER_S: Final = 120.0
 """Time for a keeper to begin a new copy."""
 
@@ -83,9 +87,8 @@ def rows(data: Copies, seen: Mapping[str, Sight]) -> list[Row]:
     for node in data.state.nodes:
         own = seen.get(node.name, Sight())
         if node in data.running:
-            word = node.attributes.get(f"{records.MEASURED}{data.name}", "")
             if node in data.primaries:
-                role, state = "primary", "takes writes" if word == "entitled" else postgresql.meaning(word)
+                role, state = "primary", _state_of_primary(data, node)
             else:
                 role, state = "standby", data.on(node).text
             receipt, replay = lead.lags.get(node.name, (None, None))
@@ -96,10 +99,49 @@ def rows(data: Copies, seen: Mapping[str, Sight]) -> list[Row]:
                 Row(node.name, role, state, own.timeline or None, receipt, replay, own.problem, own.pending, rejected)
             )
         elif (record and node.name in record.entitled) or len(data.running) < data.clone.clone_max:
-            state = "is entitled" if record and node.name in record.entitled else "is not entitled"
+            named = record is not None and node.name in record.entitled
+            state = "is entitled" if named else "is not entitled"
+            if lifetime.doubt(data.state.cib, data.name):
+                state = "may be entitled" if named else "may have newer data"
             problem = _given_up(data, node) if node.online else "the node is not online"
             found.append(Row(node.name, "stopped", state, problem=problem))
     return [replace(row, lag_unit="transactions") for row in found] if data.agent == records.OWN_MARIADB else found
+
+
+def _state_of_primary(data: Copies, node: Node) -> str:
+    word = node.attributes.get(f"{records.MEASURED}{data.name}", "")
+    if word != Condition.FAILED and _is_being_promoted(data, node):
+        return "is being promoted, and takes no writes yet"
+    return postgresql.hindrance(data.name, node) or (
+        "takes writes" if word == Condition.ENTITLED else postgresql.meaning(word)
+    )
+
+
+def _is_being_promoted(data: Copies, node: Node) -> bool:
+    pending = any(each.changing == ("promote", node) for each in data.instances)
+    return pending or not postgresql.has_opened(data.state, data.name, node)
+
+
+def encryption(seen: Mapping[str, Sight]) -> bool | None:
+    """Return whether all connections for replication are encrypted; None if no keeper knows."""
+    told = [each.encrypted for each in seen.values() if each.encrypted is not None]
+    return all(told) if told else None
+
+
+def long_writes(target: Target, cib: etree._Element, resource: str) -> Iterator[str]:
+    """Yield sentences about the writes that a demotion of this resource would roll back."""
+    state = state_in(cib)
+    for data in copies.read(state, find(state, resource).outermost):
+        seen: Mapping[str, Sight] = {}
+        with suppress(ApiError):  # A user may switch over without the right to read attributes.
+            seen = sights(target, data) if data.agent in records.KEEPERS else {}
+        for node in data.primaries:
+            if (own := seen.get(node.name, Sight())).writing_s >= LONG_WRITE_S:
+                what = f" ({own.writer})" if own.writer else ""
+                yield (
+                    f"{data.name} on {node.name} has had a write open for {own.writing_s} s{what}. "
+                    "A switchover ends it, and its work is lost."
+                )
 
 
 def _given_up(data: Copies, node: Node) -> str:
@@ -138,9 +180,12 @@ def changed_settings(data: Copies, words: Iterable[str], removed: Iterable[str] 
             f"crm database restart {data.name}"
         )
     try:
-        values = shared.parse(data.parameters.get(SETTINGS, "")) | shared.of_words(words)
+        given = shared.of_words(words)
+        values = shared.parse(data.parameters.get(SETTINGS, "")) | given
     except ValueError as error:
         raise VerbError(errors.INVALID, str(error)) from None
+    if reason := shared.hindrance(given):
+        raise VerbError(errors.INVALID, f"no standby could follow: {reason}")
     for name in removed:
         if values.pop(name.lower(), None) is None:
             raise _not_so(f"{data.name} has no setting {name} for all copies; it has {', '.join(values) or 'none'}")
@@ -160,6 +205,17 @@ def lowers_limit(target: Target, resource: str, limit_s: float, tell: Tell | Non
     if left := catching_up.wait(unseen, limit_s, tell):
         raise VerbError(errors.TIMEOUT, f"after {limit_s:g} s: {left} Nothing was restarted")
     return any(each.lowers for each in seen)
+
+
+def check_settings(target: Target, resource: str) -> None:
+    """Raise VerbError if a keeper has found that its server would not start with the settings in its files."""
+    data = one(state_of(target), resource)
+    for row in rows(data, sights(target, data)):
+        if fatal := [name for name in row.pending_restart if name in row.rejected]:
+            raise _not_so(
+                f"{data.name} would not start on {row.node} with {', '.join(fatal)}; its log says why. "
+                "Nothing was restarted"
+            )
 
 
 # --- a new copy -------------------------------------------------------------------------------------------------------
@@ -184,7 +240,10 @@ def copy_anew(target: Target, resource: str, node: str, tell: Tell | None = None
 
     def waiting() -> str:
         values = target.call("attribute.query", node=node, name=name, lifetime="reboot", held=True)["values"]
-        return f"{node} has not begun the copy." if values.get(node, {}).get(name) else ""
+        if not values.get(node, {}).get(name):
+            return ""
+        problem = sights(target, data).get(node, Sight()).problem
+        return f"{node} has not begun the copy{f' ({problem})' if problem else ''}."
 
     _order(target, node, name, "true")
     try:
@@ -253,7 +312,10 @@ def await_restored(target: Target, resource: str, node: str, limit_s: float, tel
         if not data.primaries and found.attributes.get(f"{records.MEASURED}{data.name}") == "entitled":
             return f"{node} has ended its recovery, and waits for its promotion."
         problem = sights(target, data).get(node, Sight()).problem
-        return "" if data.primaries else f"{node} {data.on(found).text}{f' ({problem})' if problem else ''}."
+        if data.primaries and not _is_being_promoted(data, found):
+            return ""
+        text = _state_of_primary(data, found) if data.primaries else data.on(found).text
+        return f"{node} {text}{f' ({problem})' if problem else ''}."
 
     if left := catching_up.wait(unfinished, limit_s, tell):
         raise VerbError(errors.TIMEOUT, f"after {limit_s:g} s: {left} The restore goes on. {rest}")

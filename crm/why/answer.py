@@ -194,7 +194,7 @@ def _about_data(found: _Explained) -> Iterator[str]:
         elif not data.primaries and (entitled := postgresql.without_primary(data.state, data.name, data.running)):
             yield Step(f"{data.clone.id}: {entitled}")
         if blocked := postgresql.blockade(data.name, data.primaries):
-            yield Step(f"{data.clone.id}: {blocked}.")
+            yield Step(f"{data.clone.id}: {blocked}. For details", f"crm database status {data.name}")
         if not data.primaries and data.last_primary is not None and data.last_primary not in data.running:
             yield Step(f"{data.clone.id}: {data.last_primary.name} was the last primary, so it has the newest data.")
 

@@ -11,10 +11,10 @@ import time
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from agents.preparation.job import Found
-from agents.replicated import record
+from agents.preparation.job import Found, Room
+from agents.replicated import aside
 from agents.replicated.rules import Mode as Replication
 from agents.routing import model as routing
 from crm.cib import addresses
@@ -24,6 +24,7 @@ from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import LanguageError, parse
 from crm.editing.review.lone_addresses import lone_addresses
 from crm.verbs import fence_reach, secrets
+from crm.verbs.replication import size_text
 from crm.verbs.resources import state_in
 from crm.verbs.target import read
 from crm.wizards import routed
@@ -102,6 +103,8 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
 
     first = given["primary"] or next((node for node in found if found[node].has_data), next(iter(found)))
     others = [node for node in found if node != first]
+    if recipe.name != "redis" and (problems := list(_of_room(target.call("database.room", **request), first))):
+        raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
     shared = {
         **UNTOLD.get(recipe.name, {}),
         **found[first].settings,
@@ -111,7 +114,11 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     text = recipe.fill(values, {**shared, "count": str(len(found))}) + _only_on(given["id"], text, list(found))
     steps = (
         f"{first} provides {'its data' if found[first].has_data else 'an empty database'}.",
-        *(f"{node} gets a copy. Its own files move to {shared['folder']}.before-vigil.*" for node in others),
+        *(
+            f"{node} gets a copy. Its own files move to {shared['folder']}.before-vigil.*, "
+            f"or to {aside.INSIDE} in a mount point."
+            for node in others
+        ),
         f"Only the cluster starts {recipe.name} from now on.",
         STEPS[recipe.name].format(**given),
     )
@@ -202,7 +209,7 @@ def _of_values(cib: _Element, given: Mapping[str, str], possible: Mapping[str, t
         if given.get(parameter, values[0]) not in values:
             yield f"{parameter} is {given[parameter]!r}; expected one of {', '.join(values)}"
     for pair in cib.iterfind("configuration/crm_config//nvpair"):
-        if (name := pair.get("name")) in (record.PROPERTY.format(identity), f"{identity}_REPL_INFO"):
+        if (name := pair.get("name")) == f"{identity}_REPL_INFO":
             yield f"the property {name} belongs to an earlier database; choose another id"
     settings = Reader(cib)
     for primitive in cib.iterfind("configuration/resources//primitive"):
@@ -221,6 +228,15 @@ def _of_servers(found: Mapping[str, Found], primary: str) -> Iterator[str]:
         yield f"primary is {primary!r}; expected one of {', '.join(found)}"
     if not primary and len(used := [node for node, each in found.items() if each.has_data]) > 1:
         yield f"{' and '.join(used)} have data; choose those to be served with primary=NODE"
+
+
+def _of_room(answers: Mapping[str, Any], first: str) -> Iterator[str]:
+    """Yield the servers that have no room for a copy beside their own files."""
+    rooms = {node: Room(**each) for node, each in answers.items()}
+    needed = aside.with_reserve(rooms[first].size_bytes) if first in rooms else 0
+    for node, each in rooms.items():
+        if node != first and each.free_bytes < needed:
+            yield f"{node}: a copy needs {size_text(needed)}, and its data folder has {size_text(each.free_bytes)} free"
 
 
 def _only_on(identity: str, text: str, servers: list[str]) -> str:

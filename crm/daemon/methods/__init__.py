@@ -73,6 +73,7 @@ def register(node: Node) -> None:
         "guest.prepare": guests.prepare,
         MEASURE: measuring.measure,
         "database.inspect": databases.inspect,
+        "database.room": databases.room,
         "database.prepare": databases.prepare,
         "node.fence": fencing.node_fence,
         "node.await_fenced": fencing.node_await_fenced,

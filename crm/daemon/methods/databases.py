@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import secrets
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,7 +23,7 @@ from crm.daemon.node import Node
 from crm.daemon.tasks import Tasks
 
 STEP: Final = "database.step"
-LIMITS_S: Final = {"inspect": 50, "offer": 3600, "copy": 86_400, "finish": 3600}
+LIMITS_S: Final = {"inspect": 50, "room": 50, "offer": 3600, "copy": 86_400, "finish": 3600}
 """Time for each step."""
 PASSWORD_BYTES: Final = 16
 """MariaDB's replication accepts 32 characters."""
@@ -47,6 +47,14 @@ class DatabaseMethods(NodeMethods):
                 return {"problems": ["its version of Vigil has no such wizard; update it" if old else error.message]}
 
         return dict(zip(job["servers"], await asyncio.gather(*map(on, job["servers"])), strict=True))
+
+    async def room(self, call: Call) -> dict[str, Any]:
+        """Return the size of each server's data, and its free space. Members of an earlier version tell nothing."""
+        job, found = self._job(call), {}
+        for server in job["servers"]:
+            with suppress(ApiError):
+                found[server] = await self._on(server, "room", job)
+        return found
 
     async def prepare(self, call: Call) -> dict[str, Any]:
         """Give all servers the data of the first. Return the password that the database's resources need."""

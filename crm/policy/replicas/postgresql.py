@@ -10,18 +10,21 @@ from collections.abc import Collection
 from typing import Final
 
 from agents.replicated.record import (
+    HELD,
     LOWERED,
     MEANINGS,
     PROMOTABLE,
     PROPERTY,
     TABLES,
     TAKE_OVER,
+    UNSYNCED,
     Condition,
     Record,
     parse,
 )
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
+from crm.policy.replicas import lifetime
 from crm.policy.replicas.records import MEASURED, Progress, Reading
 
 STARVED: Final = "with replication=strict, it acknowledges no write until a standby is back"
@@ -47,6 +50,8 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
         return Reading(Progress.UNKNOWN, "has not yet checked its copy")
     if node.name != record.primary and (settings := lowered(state, name)):
         return Reading(Progress.FOLLOWS, f"follows the primary; with {settings}, a crash can lose the last rows")
+    if node.name != record.primary and (settings := node.attributes.get(UNSYNCED.format(name), "")):
+        return Reading(Progress.FOLLOWS, f"follows the primary; with {settings}, it can lose committed rows")
     if record.slack and node.name != record.primary:
         text = f"is one of {len(record.standbys)} standbys that together have every committed row"
         return Reading(Progress.CURRENT, f"{text}, but is never promoted" if condition is Condition.WITNESS else text)
@@ -95,10 +100,27 @@ def meaning(word: str) -> str:
     return next((text for each, text in MEANINGS.items() if each == word), "has not yet checked its copy")
 
 
+def hindrance(name: str, node: Node) -> str:
+    """Return why the clients of a promoted node cannot write, as the rest of a sentence; empty if they can."""
+    if _condition(name, node) is Condition.BLOCKED:
+        return MEANINGS[Condition.BLOCKED]
+    held = node.attributes.get(HELD.format(name))
+    return f"takes no writes, because {held}" if held else ""
+
+
 def blockade(name: str, primaries: Collection[Node]) -> str:
-    """Return a sentence about a primary whose commits wait; empty if there is none."""
-    blocked = (node for node in primaries if node.online and _condition(name, node) is Condition.BLOCKED)
-    return next((f"{node.name} {MEANINGS[Condition.BLOCKED]}" for node in blocked), "")
+    """Return a sentence about a primary whose clients cannot write; empty if there is none."""
+    return next((f"{node.name} {text}" for node in primaries if node.online and (text := hindrance(name, node))), "")
+
+
+def is_waiting_for_standby(name: str, primaries: Collection[Node]) -> bool:
+    return any(_condition(name, node) is Condition.BLOCKED for node in primaries)
+
+
+def has_opened(state: ClusterState, name: str, node: Node) -> bool:
+    """Return whether the promotion of a node has got as far as its record. A long replay comes before that."""
+    record = record_of(state, name)
+    return record is not None and record.primary == node.name
 
 
 def without_primary(state: ClusterState, name: str, running: Collection[Node]) -> str:
@@ -114,11 +136,15 @@ def without_primary(state: ClusterState, name: str, running: Collection[Node]) -
         needed = (
             f"a promotion needs the data of {record.primary}, or {record.slack + 1} of {', '.join(record.standbys)}. "
         )
+    doubt = lifetime.doubt(state.cib, name)
     for node in running:
-        if node.name in record.entitled and (condition := _condition(name, node)):
+        condition = _condition(name, node)
+        if condition and (node.name in record.entitled or condition is Condition.STRANGER):
             needed += f"{node.name} {MEANINGS[condition]}. "
-            if condition is Condition.STRANGER:
-                needed += f"crm database restore {name} {node.name} would go on with them. "
+        if condition is Condition.STRANGER:
+            needed += f"crm database restore {name} {node.name} would go on with them. "
+    if doubt:
+        needed = f"{doubt}According to its old record, {needed}To choose a copy: crm database restore {name} NODE. "
     return (
         needed
         + (f"Let {name} run on {absent} again. " if absent else "")

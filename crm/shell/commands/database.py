@@ -50,18 +50,25 @@ def status(
     found = {}
     for data in wanted:
         seen = databases.sights(target, data)
-        found[data.name] = databases.rows(data, seen), databases.differences(seen)
+        found[data.name] = databases.rows(data, seen), databases.differences(seen), databases.encryption(seen)
     if as_json:
-        parts = {name: {"copies": [*map(asdict, rows)], "differences": other} for name, (rows, other) in found.items()}
+        parts = {
+            name: {"copies": [*map(asdict, rows)], "differences": other, "encrypted": encrypted}
+            for name, (rows, other, encrypted) in found.items()
+        }
         shell.say(json.dumps(parts, indent=2))
         return
-    lines = [line for name, (rows, other) in found.items() for line in describe(name, rows, other)]
+    lines = [line for name, each in found.items() for line in describe(name, *each)]
     shell.say("\n".join(lines) or "there is no PostgreSQL database, and no ocf:vigil:MariaDB; see crm script list")
 
 
-def describe(name: str, rows: list[Row], differences: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
+def describe(
+    name: str, rows: list[Row], differences: Mapping[str, Mapping[str, str]], encrypted: bool | None = None
+) -> Iterator[str]:
     yield f"{name}:"
     yield from table([_HEADINGS, *map(_cells, rows)])
+    if encrypted is not None:
+        yield "  replication is encrypted" if encrypted else "  replication is not encrypted"
     for row in rows:
         if row.pending_restart:
             yield f"  {row.node} needs a restart for {', '.join(row.pending_restart)}"
@@ -173,7 +180,8 @@ def _write(shell: Shell, data: Copies, text: str) -> None:
 def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIMIT_S) -> None:
     """Restart the servers one after the other, with one switchover.
 
-    A lower max_connections, or a similar limit, needs the primary first. All servers restart at once then.
+    A lower max_connections, or a similar limit, needs the primary first. One standby tries the settings, and then all
+    servers restart at once.
     """
     shell = shell_of(context)
     shell.need_cluster()
@@ -182,6 +190,7 @@ def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIM
         raise ShellError(f"{data.name} has no primary. To see why:  crm why {data.clone.id}")
     databases.check_starts(data, data.state.nodes)
     clone, lowers = data.clone.id, databases.lowers_limit(target, data.name, timeout_s, shell.warn)
+    databases.check_settings(target, data.name)
     successors = [each for each in data.standbys if not postgresql.is_never_promoted(data.name, each)]
     at_once = not successors or lowers
     if data.needs_standby and len(data.standbys) == 1:
@@ -191,16 +200,24 @@ def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIM
         if not shell.sure(f"{cost} Restart?", cost=cost):
             return
     if at_once:
+        # A mistake in the files then stops only one copy.
+        for node in [each for each in data.standbys if data.on(each).progress.is_safe][:1]:
+            _restart_standby(shell, data, node.name, timeout_s)
         carry_out(shell, resources.Restart(clone, limit_s=timeout_s), wait=True)
         restarted = _database(shell, resource)
         databases.check_starts(restarted, restarted.state.nodes)
         shell.say(f"restarted {data.name} on {', '.join(node.name for node in restarted.running)}")
     # A standby keeps the former limits until it has replayed the primary's new ones.
     for node in _database(shell, resource).standbys if not at_once or lowers else ():
-        databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)
-        carry_out(shell, resources.Restart(clone, node.name, limit_s=timeout_s), wait=True)
-        databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)
+        _restart_standby(shell, data, node.name, timeout_s)
         shell.say(f"restarted {data.name} on {node.name}")
     if not at_once:
         done = carry_out(shell, Switchover(clone, limit_s=timeout_s, tell=shell.warn))
         shell.say(f"restarted {data.name} on {data.primaries[0].name}; {done.node} is the primary")
+
+
+def _restart_standby(shell: Shell, data: Copies, node: str, timeout_s: int) -> None:
+    target = shell.session.target
+    databases.await_standby(target, data.name, node, timeout_s, shell.warn)
+    carry_out(shell, resources.Restart(data.clone.id, node, limit_s=timeout_s), wait=True)
+    databases.await_standby(target, data.name, node, timeout_s, shell.warn)

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from agents import measurement
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
@@ -26,6 +27,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
     standbys = replication.read(state, about)
     for data in copies.read(state):
         yield from _split_brain(data)
+        yield from _held(data, about)
         yield from _suspended(data)
         yield from bans(data)
         yield from (_notice(data, *each) for each in warnings(data))
@@ -82,12 +84,25 @@ def _split_brain(data: Copies) -> Iterator[Notice]:
     yield _notice(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
 
 
-def _suspended(data: Copies) -> Iterator[Notice]:
-    if blocked := postgresql.blockade(data.name, data.primaries):
+def _held(data: Copies, about: Mapping[str, Any]) -> Iterator[Notice]:
+    """Yield why the clients of a database cannot write."""
+    if not (reason := postgresql.blockade(data.name, data.primaries)):
+        return
+    primary = data.primaries[0]
+    if postgresql.is_waiting_for_standby(data.name, data.primaries):
         remedy = Step(
             "Bring a standby back. Without replication=strict, check the fencing and the disks of all members."
         )
-        yield _notice(data, Code.WRITES_SUSPENDED, blocked, remedy, Level.ERROR)
+    elif postgresql.has_opened(data.state, data.name, primary):
+        remedy = Step(f"End the cause on {primary.name}, or wait for its end. Only a failed disk leads to a failover.")
+    else:
+        measured = measurement.parse(about.get("measurements", {}).get(data.name, {}).get(primary.name, ""))
+        reason += f" ({measured.problem})" if measured and measured.problem else ""
+        remedy = Step("Wait, because its log may be the only one. To watch it", f"crm database status {data.name}")
+    yield _notice(data, Code.WRITES_SUSPENDED, reason, remedy, Level.ERROR)
+
+
+def _suspended(data: Copies) -> Iterator[Notice]:
     for node in data.primaries:
         if data.drbd_state(node) == State.SUSPENDED:
             steps = Remedy(

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from agents.replicated import record
-from crm.policy.replicas import records
+from crm.policy.replicas import records, roles
 from crm.policy.replicas.copies import Copies
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level
@@ -44,6 +44,16 @@ _WARNINGS: Final = {
         "a replica outside the cluster confirms the commits of {}, so no standby is certain to have them",
         "Switch rpl_semi_sync_slave_enabled off on that replica, and restart its replication.",
     ),
+    record.DISKS: _Warning(
+        Code.DATABASE_DISK,
+        "the server on {} cannot write to {}",
+        "Make room, or repair the file system. Delete no log of the database by hand.",
+    ),
+    record.EVENTS: _Warning(
+        Code.EVENTS_NOT_RUNNING,
+        "{} does not know whether these scheduled events should run, and leaves them off: {}",
+        "Decide for each on the primary: ALTER EVENT name ENABLE, or DISABLE.",
+    ),
     record.KEPT: _Warning(
         Code.DATA_KEPT_ASIDE,
         "{} had data that the primary may lack. They are kept in {}",
@@ -57,7 +67,7 @@ _WARNINGS: Final = {
     record.REJECTED: _Warning(
         Code.SETTING_REJECTED,
         "PostgreSQL on {} does not accept the name or the value of {}",
-        "Correct it with crm database set, or remove it with crm database reset.",
+        "Its log says why. Correct it with crm database set or reset, or in the file that has it.",
     ),
     record.PENDING: _Warning(
         Code.RESTART_PENDING,
@@ -75,11 +85,31 @@ _WARNINGS: Final = {
     ),
 }
 
+_OF_MARIADB: Final = {
+    record.LOWERED: _Warning(
+        Code.DURABILITY_LOWERED,
+        "{} acknowledges writes that a standby may never get, because of {}",
+        "Remove the setting from the option files, and then",
+        "crm database restart {}",
+    ),
+    record.UNSYNCED: _Warning(
+        Code.DURABILITY_LOWERED,
+        "the copy on {} can lack committed rows, because of {}",
+        "Remove the setting from the option files, and then",
+        "crm database restart {}",
+    ),
+}
+
 
 def warnings(data: Copies) -> Iterator[tuple[Code, str, Step, Level]]:
     """Yield the code, reason, remedy and level of each."""
-    for node in data.running if data.agent in records.KEEPERS else ():
-        for attribute, each in _WARNINGS.items():
+    if data.agent not in records.KEEPERS:
+        return
+    for text in roles.unknown_nodes(data.parameters, [node.name for node in data.state.nodes]):
+        remedy = Step("Correct the parameter, which has no effect on that name", f"crm configure edit {data.name}")
+        yield Code.UNKNOWN_COPY, text, remedy, Level.WARNING
+    for node in data.running:
+        for attribute, each in (_WARNINGS | _OF_MARIADB if data.agent == records.OWN_MARIADB else _WARNINGS).items():
             if value := node.attributes.get(attribute.format(data.name)):
                 remedy = Step(each.remedy, each.command.format(data.name))
                 yield each.code, each.reason.format(node.name, value), remedy, each.level

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agents.preparation import redis
-from agents.preparation.job import Found, Obstacle
+from agents.preparation.job import Found, Obstacle, Room
 from agents.replicated.rules import PRIMARY_SCORE
 from crm.cib import xml
 from crm.editing.configuration import Configuration, Mode
@@ -21,9 +21,11 @@ SETTINGS = {"version": "15", "folder": "/srv/my data", "port": "1"}
 USED = Found((), SETTINGS, has_data=True)
 
 
-def plan(name="postgresql", text=POWER, found=None, **values):
+def plan(name="postgresql", text=POWER, found=None, rooms=None, **values):
     class Servers(DocumentTarget):
         def call(self, method, /, **params):
+            if method == "database.room":
+                return {node: asdict(each) for node, each in (rooms or {}).items()}
             if method != "database.inspect":
                 return super().call(method, **params)
             return {node: asdict((found or {}).get(node, Found((), SETTINGS))) for node in params["servers"].split()}
@@ -38,6 +40,13 @@ def test_the_only_node_with_data_is_copied_without_a_question(name):
     made = plan(name, found={"n3": USED})
     assert (made.request["servers"], made.questions) == ("n3 n1 n2", ())
     assert len(made.passwords) == made.text.count("lrm://") > 0
+
+
+def test_a_server_without_room_for_a_copy_is_named_before_anything_stops():
+    rooms = {"n1": Room(10**9, 0), "n2": Room(0, 2 * 10**9), "n3": Room(0, 10**9)}
+    with pytest.raises(recipes.WizardError) as refused:
+        plan("mariadb", found={"n1": USED}, rooms=rooms)
+    assert refused.value.problems == ("n3: a copy needs 1.1 GB, and its data folder has 1.0 GB free",)
 
 
 def test_an_empty_primary_beside_data_needs_consent():
@@ -62,7 +71,7 @@ def test_other_nodes_get_no_copy():
         ({"text": POWER.replace(" n3", "")}, "n3: nothing can fence it"),
         ({"text": f"{POWER}primitive db-ip ocf:vigil:Dummy"}, "choose another id"),
         ({"text": f"{POWER}primitive web ocf:vigil:IPaddr params ip=192.0.2.9"}, "web already uses"),
-        ({"text": f"{POWER}property db_replication: db-copies=x"}, "earlier database"),
+        ({"text": f"{POWER}property db_replication: db_REPL_INFO=x"}, "earlier database"),
         ({"found": {"n2": Found(("n2 is no member of the cluster now",))}}, "n2 is no member"),
         ({"found": {"n2": Found((), {**SETTINGS, "version": "16"})}}, "same version: n1 has 15, n2 has 16"),
         ({"found": {"n1": USED, "n2": USED}}, "primary=NODE"),

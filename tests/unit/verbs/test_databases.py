@@ -12,6 +12,10 @@ from test_replication import progress
 from agents.replicated import record, rules
 from agents.replicated.facts import Notes, Report
 from agents.replicated.sight import Sight, checksum
+from crm.commands import problems
+from crm.commands.costs import Client, Kind, Stance
+from crm.commands.switchover import Switchover
+from crm.editing.configuration import Configuration
 from crm.policy import inject
 from crm.shell.commands.database import describe
 from crm.verbs import databases
@@ -101,3 +105,72 @@ def test_copies_that_are_never_promoted_cause_no_warning():
         paper = database(stored, word)
         assert progress(paper.cib) == expected
         assert "replica-behind" not in paper.findings()
+
+
+def test_a_primary_is_said_to_take_writes_only_if_nothing_holds_them():
+    paper = database()
+    paper.set("n1", "data-held", "all connections are in use")
+    [row, _] = databases.rows(databases.one(state_in(paper.cib), "data"), {})
+    assert row.state == "takes no writes, because all connections are in use"
+    assert f"n1 {row.state}" in paper.findings()["writes-suspended"]
+    assert f"n1 {row.state}" in " ".join(paper.why("ip").split())
+
+
+def test_a_promotion_that_still_replays_shows_its_progress():
+    [row, _] = databases.rows(data(PAIR._replace(primary="n2", standbys=("n1",))), {"n1": Sight(problem="9 are left")})
+    assert (row.state, row.problem) == ("is being promoted, and takes no writes yet", "9 are left")
+
+
+@pytest.mark.parametrize(
+    ("told", "lines"),
+    [((None, None), []), ((None, True), ["is encrypted"]), ((True, False), ["is not encrypted"])],
+)
+def test_the_status_says_whether_replication_is_encrypted(told, lines):
+    seen = {f"n{number}": Sight(encrypted=each) for number, each in enumerate(told, 1)}
+    assert [*describe("data", [], {}, databases.encryption(seen))][2:] == [f"  replication {each}" for each in lines]
+
+
+def test_a_switchover_asks_before_it_ends_a_long_write(monkeypatch):
+    paper, seen = database(), {"n1": Sight(writing_s=1), "n2": Sight(writing_s=99)}
+    monkeypatch.setattr(databases, "sights", lambda *_: seen)
+    assert [*Switchover("data").live_costs(paper.cib, paper)] == []
+    seen["n1"] = Sight(writing_s=40, writer="UPDATE of app in session 7")
+    [cost] = Switchover("datas").live_costs(paper.cib, paper)
+    assert "on n1 has had a write open for 40 s (UPDATE of app in session 7)" in cost.text
+    assert cost.kind in Client.SHELL.kinds(Stance.ASKS) & Client.CONSOLE.kinds(Stance.ASKS)
+    assert cost.kind not in Client.SHELL_IN_SCRIPT.tolerated
+
+
+def test_no_restart_begins_with_settings_that_have_failed_their_trial(monkeypatch):
+    paper = database()
+    monkeypatch.setattr(databases, "sights", lambda *_: {"n2": Sight(pending=("max_connections",))})
+    paper.set("n2", "data-rejected", "jit")
+    databases.check_settings(paper, "data")
+    paper.set("n2", "data-rejected", "jit, max_connections")
+    with pytest.raises(VerbError, match="would not start on n2 with max_connections"):
+        databases.check_settings(paper, "data")
+    with pytest.raises(VerbError, match="no standby could follow"):
+        databases.changed_settings(data(), ["max_wal_senders=0"])
+
+
+@pytest.mark.parametrize(
+    ("parameter", "value", "name"),
+    [("never_promoted", "n1,n2", "n1,n2"), ("delayed", "node2=1h", "node2"), ("never_synchronous", "N2", "N2")],
+)
+def test_a_role_for_no_node_is_refused_and_is_a_finding(parameter, value, name):
+    paper, sentence = database(**{parameter: value}), f"{parameter} names {name!r}, which is no node"
+    assert sentence in paper.findings()["unknown-copy"]
+    found = problems.of_edit(Configuration(database().cib, paper.cib))
+    assert [(each.kind, sentence in each.text) for each in found if each.code == "unknown-copy"] == [
+        (Kind.MISTAKE, True)
+    ]
+    assert "unknown-copy" not in database(never_promoted="n2", delayed="n2=1h").findings()
+
+
+def test_a_copy_that_breaks_a_condition_is_not_current_and_disks_and_events_are_findings():
+    paper = database()
+    for name, value in (("unsynced", "fsync=off"), ("disks", "/wal: No space left"), ("events", "app.nightly")):
+        paper.set("n2", f"data-{name}", value)
+    assert progress(paper.cib) == "follows"
+    assert "n2 cannot write to /wal" in paper.findings()["database-disk"]
+    assert "app.nightly" in paper.findings()["events-not-running"]

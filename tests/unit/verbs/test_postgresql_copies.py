@@ -8,7 +8,7 @@ import pytest
 from test_old_data import ADDRESS, Paper
 from test_replication import progress
 
-from agents.replicated.record import Record
+from agents.replicated.record import DOUBTFUL, Record
 from crm.cib import ownership
 from crm.commands.costs import Refused
 from crm.commands.nodes import Standby
@@ -122,3 +122,10 @@ def test_a_standby_that_lags_in_its_replay_is_not_current_but_has_the_writes() -
     paper = database(standby="lagging")
     assert progress(paper.cib) == "behind"
     assert "has every acknowledged write" in paper.findings()["replica-behind"]
+
+
+def test_why_does_not_state_the_record_of_a_backup_as_a_fact() -> None:
+    paper = database(ALONE, "uninformed")
+    paper.cib.find(".//nvpair[@name='data-copies']").set("value", f"{ALONE.text()} {DOUBTFUL}")
+    inject.node_down(paper.cib, "n1")
+    assert "another node may have followed. According to its old record" in " ".join(paper.why("ip").split())
