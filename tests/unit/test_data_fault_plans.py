@@ -10,12 +10,22 @@ def test_a_seed_gives_the_same_valid_trials_with_all_steps(seed: int) -> None:
     lines = list(plans.at_random(seed, nodes, 50))
     assert lines == list(plans.at_random(seed, nodes, 50)) != list(plans.at_random(seed + 1, nodes, 50))
     steps = plans.parse(" ".join(lines), nodes)
-    assert {step.form for step in steps} == plans.STEPS.keys() - plans.ADMINISTRATOR.keys() - {"recovered"}
-    administered = plans.parse(
-        " ".join(plans.at_random(seed, 3, 100, administered=True, more=plans.QUORUM + plans.MARIADB)), 3
-    )
-    assert {step.form for step in administered} == plans.STEPS.keys()
+    assert {step.name for step in steps} <= plans.names_in(plans.PATTERNS)
     assert plans.count_faults(steps) in (50, 51)
+    patterns = plans.PATTERNS + plans.ADMINISTERED + plans.QUORUM + plans.MARIADB + plans.BURDENED + plans.FOLDERS
+    steps = plans.parse(" ".join(plans.at_random(seed, 3, 200, patterns)), 3)
+    assert {step.form for step in steps} == plans.STEPS.keys()
+
+
+@pytest.mark.parametrize("own", [plans.MARIADB + plans.BURDENED, plans.FOLDERS])
+def test_a_run_of_100_steps_has_each_pattern_of_its_service(own: tuple[str, ...]) -> None:
+    assert len(list(plans.at_random(1, 2, 100, plans.PATTERNS + own))) >= len(plans.PATTERNS + own)
+
+
+def test_only_ordinary_work_is_calm() -> None:
+    calm = ["empty-queue switchover:1", "rotate-logs standby:0 served online:0", "apply-saved", "stop-all"]
+    others = ["rotate-logs crash:1", "lag:1 switchover:1", "serve-by-hand:0", "snapshot:0 roll-back:0", "unmirror:1"]
+    assert [line for line in calm + others if plans.is_calm(plans.parse(line, 2))] == calm
 
 
 @pytest.mark.parametrize("word", ["crash", "crash:2", "crash:N", "wait:-1", "wait:nan", "update:0", "update:", "fire"])

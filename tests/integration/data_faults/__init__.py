@@ -5,7 +5,8 @@ stores    connections to the databases
 clients   the recording clients
 services  sets a database up, and says what it promises
 administrator  what a person does to PostgreSQL
-folders   a service that writes files, and the checks for them. `uploads` is its server
+mariadb   the burdens of MariaDB. `mariadb_administrator` is what a person does to it
+folders   a service that writes files, what a person does to it, and the checks. `uploads` is its server
 site      the lab and its faults
 trial     carries out the steps, and judges them
 """

@@ -12,13 +12,13 @@ from collections import deque
 from pathlib import Path
 
 from crm.lab.layout import Timers
-from data_faults import folders, plans, services
+from data_faults import folders, mariadb, plans, services
 from data_faults.site import Site, built
 from data_faults.trial import Check, Result, Trial
 
 SERVICES = {**services.SERVICES, "folders": folders.SERVICE}
-TRIALS = {"folders": folders.FolderTrial}
-LASTING = {Check.HEALING, Check.COPIES, Check.STATUS, Check.PLANNED}
+TRIALS = {"folders": folders.FolderTrial, "mariadb": mariadb.MariadbTrial, "mariadb-strict": mariadb.MariadbTrial}
+LASTING = {Check.HEALING, Check.COPIES, Check.STATUS, Check.PLANNED, Check.ALARM}
 """After these findings the run goes on in a new lab."""
 KEPT_WRITES = 10_000
 
@@ -46,7 +46,7 @@ def keep_evidence(site: Site, result: Result, folder: Path) -> None:
 
 
 def arguments() -> argparse.Namespace:
-    steps = "\n".join(f"  {form:21}{meaning}" for form, meaning in plans.STEPS.items())
+    steps = "\n".join(f"  {form:22}{meaning}" for form, meaning in plans.STEPS.items())
     parser = argparse.ArgumentParser(
         "data_faults",
         description=__doc__,
@@ -65,14 +65,15 @@ def arguments() -> argparse.Namespace:
     service = SERVICES[options.service]
     if options.nodes < service.least_nodes:
         parser.error(f"{options.service} needs more nodes; expected --nodes {service.least_nodes}")
-    at_random = plans.at_random(
-        options.seed, options.nodes, options.faults, administered=service.administered, more=service.patterns
-    )
+    at_random = plans.at_random(options.seed, options.nodes, options.faults, service.all_patterns)
     options.lines = options.replay or list(at_random)
     try:
-        options.faults = sum(plans.count_faults(plans.parse(line, options.nodes)) for line in options.lines)
+        steps = plans.parse(" ".join(options.lines), options.nodes)
     except ValueError as error:
         parser.error(str(error))
+    if foreign := {step.name for step in steps} - (own := plans.names_in(service.all_patterns)):
+        parser.error(f"{options.service} has no step {min(foreign)}; expected one of {', '.join(sorted(own))}")
+    options.faults = plans.count_faults(steps)
     return options
 
 
@@ -89,13 +90,15 @@ def main() -> int:
                 number, line = waiting.popleft()
                 say(f"{number:3} {time.strftime('%T')} '{line}'")
                 results.append(result := TRIALS.get(options.service, Trial)(site, line).run())
-                say(f"    {result.acknowledged} acknowledged, {len(result.lost)} lost, gap {result.gap_s:.1f} s")
+                asked = f", {result.asked} times asked for a copy" if result.asked else ""
+                say(f"    {result.acknowledged} acknowledged, {len(result.lost)} lost, gap {result.gap_s:.1f} s{asked}")
                 if result.wrongs:
                     say("\n".join(f"    WRONG: {wrong}" for wrong in result.wrongs))
                     options.evidence = options.evidence or Path(tempfile.mkdtemp(prefix="data-faults-"))
                     keep_evidence(site, result, options.evidence / str(number))
                 if any(wrong.check in LASTING for wrong in result.wrongs):
                     break
+    say(f"    {time.strftime('%T')} the end")
     failed = sum(bool(each.wrongs) for each in results)
     say(
         f"{options.faults} faults in {len(results)} trials, of which {failed} failed; "

@@ -6,9 +6,11 @@ partition cuts that network, so there are clients on both sides. They also find 
 
 from __future__ import annotations
 
+import itertools
 import socket
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -27,11 +29,12 @@ UNREACHABLE_MS = 300
 """A connection ends if the other kernel is silent for so long."""
 ANSWER_S = 60
 """A server that is reachable may take long. A late acknowledgement is the kind that gets lost."""
+CROWD_INTERVAL_S = 1.0
 
 
 class Clients:
     def __init__(self, lab: Lab, kind: type[Database], interval_s: float) -> None:
-        self._kind, self._interval_s = kind, interval_s
+        self._kind = kind
         self._hosts = {node: f"{POWER_SUBNET}.{lab.number(node)}" for node in lab.nodes}
         self._hosts[ADDRESS] = lab.service_address
         # A socket belongs to the network of the thread that has made it.
@@ -44,7 +47,11 @@ class Clients:
         self.writes: list[Write] = []
         self._last: dict[str, Write] = {}
         self._stores = {name: self._store(name) for name in self._hosts}
-        self._running = [self._threads.submit(self._record, name) for name in self._hosts]
+        self._running = [
+            self._threads.submit(self._record, store, name, self._stop, interval_s)
+            for name, store in self._stores.items()
+        ]
+        self._numbers = itertools.count(1)
 
     def close(self) -> None:
         self._stop.set()
@@ -56,8 +63,27 @@ class Clients:
         for each in self._running:
             each.result()
 
+    def crowd(self, node: str, size: int) -> Callable[[], None]:
+        """Start so many more clients of a node. Return the function that ends them."""
+        stores, stop, threads = [self._store(node) for _ in range(size)], threading.Event(), ThreadPoolExecutor(size)
+        running = [
+            threads.submit(self._record, store, f"crowd{next(self._numbers)}", stop, CROWD_INTERVAL_S)
+            for store in stores
+        ]
+
+        def end() -> None:
+            stop.set()
+            while wait(running, timeout=CONNECT_S).not_done:
+                for store in stores:
+                    store.interrupt()
+            threads.shutdown()
+            for each in running:
+                each.result()
+
+        return end
+
     def served(self, since: float) -> dict[str, Write]:
-        """Return the last acknowledged write of each client, if it began after this time."""
+        """Return the last write that each node and the address have acknowledged, if it began after this time."""
         return {name: write for name, write in self._last.copy().items() if write.began > since}
 
     def connection(self, node: str) -> closing[Database]:
@@ -66,11 +92,11 @@ class Clients:
     def _store(self, name: str) -> Database:
         return self._kind(partial(self._dial, self._hosts[name]), name)
 
-    def _record(self, name: str) -> None:
-        for write in recording.record(self._stores[name], name, self._stop, self._interval_s):
+    def _record(self, store: Database, client: str, stop: threading.Event, interval_s: float) -> None:
+        for write in recording.record(store, client, stop, interval_s):
             self.writes.append(write)
             if write.by:
-                self._last[name] = write
+                self._last[write.by] = write
             self.active.wait()
 
     def _dial(self, host: str, port: int) -> socket.socket:

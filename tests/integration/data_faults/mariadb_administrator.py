@@ -5,10 +5,11 @@ from __future__ import annotations
 from data_faults.administrator import MAINTENANCE, Administrator
 
 DATA = "/var/lib/mysql"
+KEPT = f"{DATA}.aside-*"
 _CLOSE = "nft 'table ip closed { chain in { type filter hook input priority 0; tcp dport 3306 drop; }; }'"
 _STOP = "mariadb-admin shutdown; while pgrep -x -r R,S,D mariadbd; do sleep 0.5; done"
 _BY_HAND = "mariadb -e 'CREATE DATABASE by_hand'"
-_KEPT = f"until test -d {DATA}.aside-*/by_hand && crm status --json | grep -q data-kept-aside; do sleep 1; done"
+_TOLD = f"until test -d {KEPT}/by_hand && crm status --json | grep -q data-kept-aside; do sleep 1; done"
 _BACK_UP = """rm -rf /srv/backup; mariadb-backup --backup --user=root --target-dir=/srv/backup 2>/srv/backup.log
     mariadb-backup --prepare --target-dir=/srv/backup 2>>/srv/backup.log"""
 _PUT_BACK = f"""find {DATA} -mindepth 1 -delete; mariadb-backup --move-back --datadir={DATA} --target-dir=/srv/backup 2>>/srv/backup.log
@@ -17,7 +18,7 @@ _CRM = "crm --force --wait"
 
 
 class MariadbAdministrator(Administrator):
-    tidy = f"rm -rf {DATA}.aside-* {DATA}.before-vigil.*"
+    tidy = f"rm -rf {KEPT} {DATA}.before-vigil.*"
 
     def restart_by_hand(self, node: str) -> None:
         start = "setsid mariadbd --user=mysql >/dev/null 2>&1 & until mariadb -e 'DO 1'; do sleep 1; done"
@@ -32,14 +33,14 @@ class MariadbAdministrator(Administrator):
         self._on(node, f"{_CLOSE}; {promote}; {closed}; nft delete table ip closed; {MAINTENANCE} off")
 
     def write_as_root(self, node: str) -> None:
-        self._on(node, f"{_BY_HAND}; {_KEPT}")
+        self._on(node, f"{_BY_HAND}; {_TOLD}")
 
     def stop_replication(self, node: str) -> None:
         self._on(node, "mariadb -e 'STOP SLAVE'")
 
     def break_replication(self, node: str) -> None:
         self._on(node, "mariadb -e 'SET sql_log_bin = 0; CREATE DATABASE by_hand; DROP TABLE app.writes'")
-        self._on(node, _KEPT)
+        self._on(node, _TOLD)
 
     def purge_logs(self, node: str) -> None:
         purge = "FLUSH LOGS; DO SLEEP(2); PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY"
@@ -72,4 +73,5 @@ class MariadbAdministrator(Administrator):
         )
 
     def restore_unasked(self, node: str) -> None:
-        self._on(node, f"{_BACK_UP}; {_CRM} resource stop db-copies; {_PUT_BACK}; {_CRM} resource start db-copies")
+        put_back = f"{_PUT_BACK}; sync -f {DATA}"
+        self._on(node, f"{_BACK_UP}; {_CRM} resource stop db-copies; {put_back}; {_CRM} resource start db-copies")

@@ -16,6 +16,7 @@ ACCIDENTS = {
     "cut:N": "cut the node off from the others",
     "kill:N": "kill the database's server",
     "power-cut": "cut the power of all nodes",
+    "fill-disk:N": "fill the node's disk",
 }
 LOSSLESS = {
     "lag:N": "drop the changes that the standby should get",
@@ -42,17 +43,42 @@ ADMINISTRATOR = {
     "use-myisam": "MariaDB: create a table without transactions, expect a warning, and convert it",
     "restore-unasked:N": "MariaDB: put an older backup in the place of the data, without telling the cluster",
 }
+BURDENS = {
+    "long-statement:N": "MariaDB: run a statement for which the standby needs 30 s",
+    "kill-commits": "MariaDB: let all standbys lag, and kill the waiting commits, so that their clients get OK",
+    "use-up-connections:N": "MariaDB: send more clients than the server admits",
+    "slow-keeper:N": "MariaDB: let the agent's keeper run for a thirtieth of the time",
+}
+CHORES = {
+    "empty-queue": "folders: fill a folder with jobs, and delete them all when the spares have them",
+    "rotate-logs": "folders: rename an open log, compress the last one, and truncate another one",
+    "apply-saved": "folders: apply the configuration that was saved after the set-up",
+    "standby:N": "folders: put the node on standby",
+    "online:N": "folders: end the standby",
+}
+"""Ordinary work, which may raise no alarm."""
+BY_HAND = {
+    "serve-by-hand:N": "folders: stop the cluster, serve on the node by hand, delete a file, and start the cluster",
+    "roll-back:N": "folders: shut the node down, and boot it from its snapshot",
+    "roll-back-stopped:N": "folders: the same while the whole cluster is stopped",
+    "unmirror:N": "folders: apply a configuration from before the mirror, and move the service to the node",
+}
 OTHERS = {
     "wait:S": "let seconds pass",
     "boot:N": "switch the node on",
     "heal": "end all faults; each trial ends with this",
+    "unlag:N": "let the standby get its changes again",
+    "follows:N": "wait until the standby has a new write",
+    "entitled:N": "wait until the status calls the standby current",
+    "shorten-promotion": "MariaDB: give a promotion less time than a long statement needs",
+    "snapshot:N": "folders: copy the disk of the running node",
     "served": "wait until a node acknowledges writes",
     "recovered": "wait until all standbys follow a primary",
     "noticed:N": "wait until the status admits that the standby lags",
     "rehearse": "note what status and rehearsal say",
     "compare": "expect what the rehearsal has said about the last fault",
 }
-STEPS = ACCIDENTS | LOSSLESS | ADMINISTRATOR | OTHERS
+STEPS = ACCIDENTS | LOSSLESS | ADMINISTRATOR | BURDENS | CHORES | BY_HAND | OTHERS
 PATTERNS = (
     "rehearse crash:0 compare",
     "rehearse cut:0 compare",
@@ -61,6 +87,7 @@ PATTERNS = (
     "rehearse {loss}:{standby} compare",
     "{loss}:{any} wait:{moment}",
     "switchover:{standby}",
+    "switchover:{standby} power-cut",
     "update",
     "stop-all",
     "power-cut boot:{any} wait:{moment}",
@@ -76,13 +103,13 @@ PATTERNS = (
 ADMINISTERED = (
     "restart-by-hand:{any}",
     "promote-by-hand:{standby}",
-    "change-limits",
+    "change-limits power-cut",
     "query:{standby} wait:{later} {accident}:0",
     "query:{standby} switchover:{standby}",
     "hang-archive switchover:{standby}",
     "hang-archive {loss}:0",
-    "restore",
-    "copy-anew:{standby}",
+    "restore power-cut",
+    "copy-anew:{standby} recovered power-cut",
 )
 MARIADB = (
     *(each for each in ADMINISTERED if not each.startswith(("change-limits", "hang-archive"))),
@@ -90,9 +117,35 @@ MARIADB = (
     "stop-replication:{standby} wait:{moment} {accident}:0",
     "break-replication:{standby}",
     "purge-logs:{standby}",
-    "change-password",
+    "change-password recovered power-cut",
     "use-myisam",
     "restore-unasked:{any}",
+)
+BURDENED = (
+    "shorten-promotion long-statement:{standby} wait:1 {loss}:0 served",
+    "long-statement:{standby} wait:1 {loss}:0 wait:{later} {accident}:{standby}",
+    "kill-commits {loss}:0 wait:{later}",
+    "kill-commits power-cut boot:{any} wait:{later}",
+    "fill-disk:0 wait:5 served",
+    "fill-disk:{standby} wait:5 served",
+    "use-up-connections:0 {accident}:{standby} wait:{later} follows:{standby}",
+    "use-up-connections:{standby} {loss}:0 served",
+    "slow-keeper:{standby} lag:{standby} noticed:{standby} unlag:{standby} entitled:{standby} heal {loss}:0 served",
+    "slow-keeper:{any} wait:{moment} {accident}:{any} wait:{later}",
+)
+FOLDERS = (
+    "serve-by-hand:0",
+    "serve-by-hand:{standby}",
+    "snapshot:0 wait:2 standby:{standby} roll-back:0 online:{standby}",
+    "snapshot:0 wait:2 roll-back:0",
+    "snapshot:{standby} wait:2 roll-back:{standby} {loss}:0 wait:{later}",
+    "snapshot:0 wait:2 roll-back-stopped:0",
+    "empty-queue switchover:{standby}",
+    "empty-queue standby:0 served online:0",
+    "rotate-logs switchover:{standby} rotate-logs",
+    "rotate-logs empty-queue {loss}:0 wait:{later}",
+    "switchover:{standby} apply-saved",
+    "unmirror:{standby} apply-saved",
 )
 QUORUM = (
     "lag:1 wait:{moment} {loss}:0 wait:{later} wait:{later}",
@@ -134,21 +187,34 @@ def count_faults(steps: list[Step]) -> int:
     return sum(step.form not in OTHERS for step in steps)
 
 
+def names_in(patterns: tuple[str, ...]) -> set[str]:
+    """Return the names of the steps that a service with these patterns has."""
+    used = {word.partition(":")[0] for pattern in patterns for word in pattern.split()}
+    return used | {"crash", "pause", "cut", "kill", "fill-disk", "recovered", "unlag", "follows", "entitled"}
+
+
+def is_calm(steps: list[Step]) -> bool:
+    """Return whether the steps are only ordinary work."""
+    return all(step.form in LOSSLESS | CHORES | OTHERS and step.name != "lag" for step in steps)
+
+
 def may_hit_primary(steps: list[Step]) -> bool:
     """Return whether an accident can happen to a primary. Planned work can make any node the primary."""
     moved = False
     for step in steps:
-        moved |= step.form in LOSSLESS | ADMINISTRATOR and step.name not in ("lag", "query", "hang-archive")
+        moved |= step.form in LOSSLESS | ADMINISTRATOR | CHORES | BY_HAND and step.name not in (
+            "lag",
+            "query",
+            "hang-archive",
+        )
         if step.form in ACCIDENTS and (moved or step.value == 0):
             return True
     return False
 
 
-def at_random(
-    seed: int, nodes: int, faults: int, *, administered: bool = False, more: tuple[str, ...] = ()
-) -> Iterator[str]:
+def at_random(seed: int, nodes: int, faults: int, patterns: tuple[str, ...] = PATTERNS) -> Iterator[str]:
     """Yield trials with at least so many faults. All patterns have their turn before one is repeated."""
-    dice, patterns = random.Random(seed), PATTERNS + (ADMINISTERED if administered else ()) + more
+    dice = random.Random(seed)
     while True:
         for pattern in dice.sample(patterns, len(patterns)):
             if faults <= 0:

@@ -13,6 +13,7 @@ from crm.lab import cluster
 from data_faults import administrator, plans, stores
 from data_faults.mariadb_administrator import MariadbAdministrator
 
+MAX_CONNECTIONS = 30
 POSTGRESQL_TABLE = f"""cd /; runuser -u postgres -- psql -c "create user {stores.USER} password '{stores.PASSWORD}';
     create table writes (k text primary key); grant select, insert on writes to {stores.USER}" """
 MARIADB_TABLE = f"""mariadb -e "create database app; create table app.writes (k varchar(40) primary key);
@@ -40,6 +41,10 @@ class Service(NamedTuple):
     def administrator(self) -> type[administrator.Administrator] | None:
         return administrator.Administrator if self.administered else self.person
 
+    @property
+    def all_patterns(self) -> tuple[str, ...]:
+        return plans.PATTERNS + (plans.ADMINISTERED if self.administered else ()) + self.patterns
+
 
 def sh(lab: LabCluster, node: str, script: str) -> str:
     ended = cluster.run(lab.lab, node, ["bash", "-ec", script], input="", text=True, capture_output=True)
@@ -63,7 +68,8 @@ def redis(lab: LabCluster) -> None:
 
 def mariadb(lab: LabCluster, replication: str = "sync") -> None:
     for node in lab.lab.nodes:  # The nodes share /tmp, and a server that starts deletes the temporary tables there.
-        sh(lab, node, r"printf '[mysqld]\ntmpdir=/var/tmp\ninnodb_log_file_size=16M\n' > /etc/mysql/conf.d/lab.cnf")
+        settings = f"tmpdir=/var/tmp innodb_log_file_size=16M max_connections={MAX_CONNECTIONS}"
+        sh(lab, node, rf"printf '%s\n' '[mysqld]' {settings} > /etc/mysql/conf.d/lab.cnf")
     sh(lab, wizard(lab, "mariadb", f"replication={replication}"), MARIADB_TABLE)
 
 
@@ -96,7 +102,7 @@ _MARIADB = Service(
     "mariadbd",
     "/var/log/mysql/vigil-*.log",
     True,
-    patterns=plans.MARIADB,
+    patterns=plans.MARIADB + plans.BURDENED,
     person=MariadbAdministrator,
 )
 SERVICES = {

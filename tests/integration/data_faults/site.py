@@ -6,14 +6,14 @@ import json
 import os
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 from conftest import ANSWER_LIMIT_S, UNHURRIED, LabCluster, make_labs
 
-from crm.lab import cluster
+from crm.lab import cluster, disk
 from crm.lab.layout import LabError, TieBreaker, Timers
 from data_faults.clients import Clients
 from data_faults.services import Service
@@ -28,13 +28,17 @@ STALL = "table ip lag {{ chain in {{ type filter hook input priority 0; iif eth0
 
 
 class Site:
-    """`lagging`: the standbys that get no changes. `missed`: the keys that earlier trials have lost."""
+    """`lagging`: the standbys that get no changes. `missed`: the keys that earlier trials have lost.
+
+    `remedies`: the functions that end the other faults, for `heal`.
+    """
 
     def __init__(self, lab: LabCluster, service: Service, clients: Clients, limit_s: float) -> None:
         self.lab, self.service, self.clients, self.limit_s = lab, service, clients, limit_s
         self.nodes = lab.lab.nodes
         self.lagging: set[str] = set()
         self.missed: set[str] = set()
+        self.remedies: list[Callable[[], object]] = []
         self._paused: set[str] = set()
 
     def run(self, node: str, *words: str) -> subprocess.CompletedProcess[str]:
@@ -86,11 +90,21 @@ class Site:
         self.run(node, "nft", STALL.format(self.service.store.PORT)).check_returncode()
         self.lagging.add(node)
 
+    def unlag(self, node: str) -> None:
+        self.lagging.remove(node)
+        self.run(node, "nft", "delete table ip lag")
+
+    def fill_disk(self, node: str) -> None:
+        self.run(node, "sh", "-c", disk.FILL).check_returncode()
+        self.remedies.append(lambda: self.run(node, "sh", "-c", disk.FREE))
+
     def heal(self) -> None:
         while self._paused:
             self.lab.ask("resume", node=self._paused.pop())
-        while self.lagging:
-            self.run(self.lagging.pop(), "nft", "delete table ip lag")
+        for node in sorted(self.lagging):
+            self.unlag(node)
+        while self.remedies:
+            self.remedies.pop()()
         self.lab.ask("heal")
         for node in self.off():
             self.boot(node)
@@ -122,4 +136,11 @@ def built(
         lab.configure(POWER.format(address=room.power_address, port=room.power_port(), nodes=" ".join(room.nodes)))
         service.set_up(lab)
         with closing(Clients(room, service.store, interval_s)) as clients:
-            yield Site(lab, service, clients, limit_s)
+            site = Site(lab, service, clients, limit_s)
+            try:
+                yield site
+            finally:
+                with suppress(LabError):
+                    site.power_cut()  # so that no remedy waits for a paused node
+                while site.remedies:
+                    site.remedies.pop()()

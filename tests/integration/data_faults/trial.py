@@ -9,6 +9,7 @@ import re
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
@@ -42,6 +43,7 @@ class Check(StrEnum):
     STATUS = "the status is untrue"
     REHEARSAL = "the rehearsal is untrue"
     PLANNED = "planned work fails"
+    ALARM = "ordinary work raises an alarm"
 
 
 class Wrong(Exception):
@@ -52,11 +54,15 @@ class Wrong(Exception):
 
 @dataclass
 class Result:
-    """`lost` also has the writes that an asynchronous service is allowed to lose."""
+    """`lost` also has the writes that an asynchronous service is allowed to lose.
+
+    `asked`: how often the cluster has let a person choose the copy, after work by hand.
+    """
 
     wrongs: list[Wrong] = field(default_factory=list)
     lost: list[Write] = field(default_factory=list)
     acknowledged: int = 0
+    asked: int = 0
     gap_s: float = 0
     diary: list[str] = field(default_factory=list)
 
@@ -126,6 +132,8 @@ class Trial:
         self._rehearsal = ""
         self._last_accident = ("", "")
         self._background: list[threading.Thread] = []
+        self._afterwards: list[str] = []
+        """Scripts that undo the trial's changes of the configuration."""
         self._accidents = sum(step.form in plans.ACCIDENTS for step in self._steps)
         self._may_lose = plans.may_hit_primary(self._steps) and not site.service.synchronous
 
@@ -140,6 +148,8 @@ class Trial:
             self._judge_data()
             for node in site.nodes if site.service.administrator else ():
                 self._script(node, site.service.administrator.tidy)
+            for script in self._afterwards:
+                self._script(primary, script)
         except Wrong as wrong:
             result.wrongs.append(wrong)
         writes = site.clients.writes[first:]
@@ -162,11 +172,16 @@ class Trial:
             thread.join()
 
     def _take(self, step: Step) -> None:
-        site = self._site
         node = self._nodes[int(step.value)] if step.form.endswith(":N") else ""
         self._note(f"{step.name} {node}")
+        self._actions()[step.name](*([node] if node else [step.value] if step.form.endswith(":S") else []))
+        if step.name in REHEARSED:
+            self._last_accident = step.name, node
+
+    def _actions(self) -> dict[str, Callable[..., object]]:
+        site = self._site
         person = site.service.administrator and site.service.administrator(self._script, self._nodes[0])
-        actions: dict[str, Callable[..., object]] = {
+        return {
             **{
                 name: getattr(person, name.replace("-", "_"), None)
                 for name in (Step(each).name for each in plans.ADMINISTRATOR)
@@ -176,23 +191,24 @@ class Trial:
             "cut": site.cut,
             "kill": site.kill,
             "power-cut": site.power_cut,
+            "fill-disk": site.fill_disk,
             "lag": site.lag,
+            "unlag": site.unlag,
             "switchover": self._switch_over,
             "begin-switchover": self._begin_switchover,
             "update": self._update,
             "stop-all": self._stop_all,
-            "wait": lambda: time.sleep(step.value),
+            "wait": time.sleep,
             "boot": site.boot,
             "heal": site.heal,
-            "served": lambda: self._server(Check.HEALING),
+            "served": self._served,
+            "follows": self._follows,
+            "entitled": self._entitled,
             "recovered": lambda: Recovery(site).primary(),
             "noticed": self._noticed,
             "rehearse": self._rehearse,
             "compare": self._compare,
         }
-        actions[step.name](*filter(None, [node]))
-        if step.name in REHEARSED:
-            self._last_accident = step.name, node
 
     def _note(self, text: str) -> None:
         self._result.diary.append(f"{time.strftime('%T')} {text}")
@@ -217,6 +233,26 @@ class Trial:
         await_none(self._site, check, lambda: "" if {ADDRESS} < served(since).keys() else "the service stays down")
         return max((write.began, name) for name, write in served(since).items() if name != ADDRESS)[1]
 
+    def _served(self) -> None:
+        """Wait for any acknowledgement. A crowd can keep the client of the address out."""
+        since, served = time.time(), self._site.clients.served
+        await_none(self._site, Check.HEALING, lambda: "" if served(since) else "the service stays down")
+
+    def _follows(self, node: str) -> None:
+        site, since = self._site, time.time()
+
+        def behind() -> str:
+            site.lab.ask("resume", node=node)
+            site.lab.ask("heal")
+            site.boot(node)
+            new = {each.key for each in recording.acknowledged(site.clients.writes[:]) if each.began > since}
+            with suppress(OSError), site.clients.connection(node) as database:
+                if new & database.stored():
+                    return ""
+            return f"{node} has none of {len(new)} new writes"
+
+        await_none(site, Check.HEALING, behind)
+
     # --- planned work -------------------------------------------------------------------------------------------------
 
     def _switch_over(self, node: str) -> None:
@@ -238,14 +274,19 @@ class Trial:
         for node in self._nodes:
             self._crm(node, f"cluster update {node} --run true")
 
-    def _stop_all(self) -> None:
+    def _stop_all(self, meanwhile: Callable[[], object] = lambda: None) -> None:
         site = self._site
         self._crm(self._nodes[0], "cluster stop --all --force")
+        meanwhile()
         for node in self._nodes:
             site.lab.ask("power-off", node=node)
         site.heal()
-        await_none(site, Check.HEALING, lambda: "" if site.lab.online() == set(site.nodes) else "a node does not join")
+        self._await_all_nodes()
         self._crm(self._nodes[-1], "cluster start --all")
+
+    def _await_all_nodes(self) -> None:
+        site = self._site
+        await_none(site, Check.HEALING, lambda: "" if site.lab.online() == set(site.nodes) else "a node does not join")
 
     # --- what Vigil says ----------------------------------------------------------------------------------------------
 
@@ -256,6 +297,13 @@ class Trial:
         self._server(Check.HEALING)
         text = f"{node} gets no changes, and is said to follow"
         await_none(self._site, Check.STATUS, lambda: text if self._standbys().get(node) in SAFE else "")
+
+    def _entitled(self, node: str) -> None:
+        text = f"{node} gets all changes, and does not become current"
+        await_none(self._site, Check.HEALING, lambda: "" if self._standbys().get(node) == "current" else text)
+
+    def _findings(self) -> set[str]:
+        return {each["code"] for each in self._site.status(self._nodes[0]).get("findings", ())}
 
     def _rehearse(self) -> None:
         standbys = self._standbys()
@@ -312,9 +360,13 @@ class Trial:
         stored = self._stored(primary)
         result.lost = recording.lost(writes, stored | site.missed)
         site.missed.update(write.key for write in result.lost)
-        if result.lost and not self._may_lose:
-            result.wrongs.append(Wrong(Check.LOSS, f"{len(result.lost)}, from {result.lost[0]} to {result.lost[-1]}"))
+        if lost := self._unexcused(result.lost):
+            result.wrongs.append(Wrong(Check.LOSS, f"{len(lost)}, from {lost[0]} to {lost[-1]}"))
         return stored
+
+    def _unexcused(self, lost: list[Write]) -> list[Write]:
+        """Return the lost writes that the service has promised to keep."""
+        return [] if self._may_lose else lost
 
     def _compare_copies(self, primary: str, stored: set[str]) -> None:
         site = self._site
