@@ -88,15 +88,7 @@ def case_of(release: str) -> object:
 
 @pytest.mark.parametrize("release", [case_of(release) for release in RELEASES])
 def test_nodes_are_upgraded_one_by_one_and_the_service_goes_on(made: LabCluster, release: str) -> None:
-    packed = subprocess.run(
-        ["git", "archive", release, "crm", "messaging", "agents", "fencing"],
-        cwd=ROOT,
-        capture_output=True,
-        check=True,
-    )
-    shutil.rmtree(made.lab.shared / "earlier", ignore_errors=True)
-    (made.lab.shared / "earlier").mkdir()
-    subprocess.run(["tar", "-xC", made.lab.shared / "earlier"], input=packed.stdout, check=True)
+    unpack(made, release)
     stop(made)
     put_state(made, None)
     running = {node: start_earlier(made, node) for node in made.lab.nodes}
@@ -145,6 +137,16 @@ def test_nodes_are_upgraded_one_by_one_and_the_service_goes_on(made: LabCluster,
     shown = made.crm("n2", "configure", "show").stdout
     assert "cluster-recheck-interval=2min" in shown
     assert "migration-limit=2" in shown
+
+
+def unpack(made: LabCluster, release: str) -> Path:
+    """Put the code of a release where `start_earlier` takes it from, and return that folder."""
+    words = ["git", "archive", release, "crm", "messaging", "agents", "fencing"]
+    packed, folder = subprocess.run(words, cwd=ROOT, capture_output=True, check=True), made.lab.shared / "earlier"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    subprocess.run(["tar", "-xC", folder], input=packed.stdout, check=True)
+    return folder
 
 
 def start_earlier(made: LabCluster, node: str) -> subprocess.Popen[bytes]:

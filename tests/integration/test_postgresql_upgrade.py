@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import subprocess
-
 import pytest
 from data_faults.administrator import DATA
 from data_faults.services import SERVICES, postgresql, sh
 from data_faults.site import built
 from data_faults.trial import Recovery, Trial
-from test_earlier_version import ROOT, start_earlier, stop
+from test_earlier_version import start_earlier, stop, unpack
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "nft", "/usr/lib/postgresql")]
 
@@ -21,10 +19,7 @@ def test_no_write_is_lost_no_copy_is_made_and_the_new_commands_work():
     running = {}
 
     def set_up(lab):
-        (lab.lab.shared / "earlier").mkdir()
-        words = ["git", "archive", "bf580aa2", "crm", "messaging", "agents", "fencing"]
-        packed = subprocess.run(words, cwd=ROOT, capture_output=True, check=True).stdout
-        subprocess.run(["tar", "-xC", lab.lab.shared / "earlier"], input=packed, check=True)
+        unpack(lab, "bf580aa2")
         stop(lab)
         running.update({node: start_earlier(lab, node) for node in lab.lab.nodes})
         lab.wait_formed()
