@@ -39,6 +39,8 @@ class Life(NamedTuple):
     """The position at the end of a relay log that the keeper has read for a replay."""
     inherited: str | None = None
     """The `gtid_slave_pos` at its promotion. No standby can receive what a client adds to that, as a dump does."""
+    copied: str = ""
+    """The position of a new copy, as its donor has found it in the binary log."""
     unlogged: bool = False
     """As a primary it has left transactions out of its binary log."""
     events: tuple[str, ...] = ()

@@ -104,7 +104,8 @@ class Instance:
         if not self._folder.has_database():
             raise AgentFailure(f"the database in {self._folder.path} has vanished")
         if not self._has_answered and (note := self._folder.backup_note()):
-            if not seen.values["gtid_binlog_state"] and (position := gtids.text_of(position_of(note))):
+            position = self._folder.life.copied or gtids.text_of(position_of(note))
+            if position and not seen.values["gtid_binlog_state"]:
                 server.set(gtid_binlog_state=repr(position))
                 server.set(gtid_slave_pos=repr(position))
                 seen = server.look()

@@ -163,7 +163,7 @@ class Keeper(Keeping):
             replaying=bool(seen) and instance.standby.replaying,
         )
         problem, details = self._problem(), ""
-        if problem and condition is not Condition.ENTITLED:
+        if problem and (self._awaited or condition is not Condition.ENTITLED):
             details = Measurement(int(time.time() // SIGHT_S * SIGHT_S), problem=problem).text()
         if time.monotonic() > self._sight[1] + SIGHT_S:
             self._sight = self._see(problem).text(), time.monotonic()
@@ -273,6 +273,7 @@ class Keeper(Keeping):
             raise NotNow(instance.no_room) if instance.no_room else Replaying("MariaDB is starting")
         if rules.must_replay(instance.copy, chosen=chosen):
             standby = instance.standby
+            instance.keep_settings(seen)  # This may go on for hours.
             standby.hurry(seen)
             if not standby.replaying:
                 raise NotNow(f"it has not applied all that it has received. {standby.problem}".strip())

@@ -182,7 +182,7 @@ class Primary:
         """Return the standbys that keep up, with what each has applied."""
         now_s, invited = time.monotonic(), self.pulse.invited
         waiting = seen.is_on("Rpl_semi_sync_master_wait_sessions")
-        writing = any(each.state.capitalize() in _COMMITTING for each in seen.clients)
+        writing = any(each.state.capitalize() in _COMMITTING and each.seconds for each in seen.clients)
         commits = Commits(seen.applied, seen.values["Rpl_semi_sync_master_yes_tx"], waiting, writing)
         fit = self._receipts.fit(now_s, commits, following, {*self._waited.names, *record.standbys}, invited)
         if fit & {*invited} or not seen.is_waiting or commits.confirmed != self._confirmed:
@@ -236,7 +236,7 @@ class Primary:
         if not self._maintenance:
             self._keep_writable(seen, starving=starving, copies=copies)
         if copies and not self.pulse.offers_copy:
-            self._forget_foreign_position(seen)
+            self._align_position(seen)
         self.pulse = self.pulse._replace(offers_copy=copies)
         if copies:
             self._donor.offer(self._cluster.addresses().get(server.given.node, ""))
@@ -258,15 +258,20 @@ class Primary:
             server.log("switching read_only off")
             server.set(read_only=0)
 
-    def _forget_foreign_position(self, seen: Seen) -> None:
-        """Set `gtid_slave_pos` back. A new copy would count the transactions that a dump has put there."""
-        server, inherited = self._server, seen.values["gtid_slave_pos"]
-        if not seen.replicators and server.session.look().values["gtid_slave_pos"] != inherited:
-            server.set(gtid_strict_mode=0)  # It refuses a position that is older than the binary log.
+    def _align_position(self, seen: Seen) -> None:
+        """Make `gtid_current_pos` the true position, because mariadb-backup notes it as that of a backup.
+
+        It has what a dump has put into `gtid_slave_pos`. And it lacks the transactions of any other `server_id`: those
+        from before this start, and those that a person has replayed.
+        """
+        server = self._server
+        differing = set(gtids.parse(seen.values["gtid_current_pos"])).symmetric_difference(seen.position)
+        if not seen.replicators and any(each.server != server.folder.life.server_id for each in differing):
+            server.set(gtid_strict_mode=0)  # It refuses a position that a commit has just made old.
             try:
-                server.set(gtid_slave_pos=repr(inherited))
+                server.set(gtid_slave_pos=repr(gtids.text_of(seen.position)))
             finally:
-                server.set(gtid_strict_mode=1)
+                server.set(gtid_strict_mode=seen.values["gtid_strict_mode"] if self._maintenance else 1)
 
     def _note_floor(self, record: Record, seen: Seen, following: Mapping[str, Pulse]) -> None:
         """Note the floor of the last inspection. The server shows a position before that is on its disk."""
@@ -279,6 +284,9 @@ class Primary:
         if seen.replica and not seen.replicators and not self._maintenance:
             with suppress(SqlError):  # A killed thread still counts for a moment. The next inspection tries again.
                 session.query("RESET SLAVE ALL")
+        if not self._maintenance:
+            with suppress(SqlError):  # A backup may hold a lock.
+                self._align_position(seen)
         # A statement is counted at its beginning, so the tables are read until it has ended.
         changes = session.query(_CHANGES), [each.id for each in seen.threads if "alter" in each.state.lower()]
         if changes != self._changes or self.tables:

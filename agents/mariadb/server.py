@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hmac
 import os
+import re
 import secrets
 import signal
 import subprocess
@@ -13,6 +14,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
+from agents.mariadb import gtids
 from agents.mariadb.disks import Disks
 from agents.mariadb.folder import Folder
 from agents.mariadb.options import Options
@@ -272,6 +274,18 @@ class Server:
         life = self.folder.life
         values = seen.values if life.inherited is None else {**seen.values, "gtid_slave_pos": life.inherited}
         return seen._replace(values=values, relayed=life.relayed)
+
+    def position_of_backup(self, said: str) -> str:
+        """Return the position of a backup, from the output of mariadb-backup; empty if it cannot be found.
+
+        The GTIDs in that output lack what a person has replayed meanwhile. Its place in the binary log is exact.
+        """
+        places = re.findall(r"filename '(.+?)', position '(\d+)'", said)
+        with suppress(IndexError, SqlError, OSError), closing(self.connect(patient=True)) as session:
+            [row] = session.query("SELECT BINLOG_GTID_POS(%s, %s) logged", Path(places[-1][0]).name, int(places[-1][1]))
+            if row["logged"]:
+                return gtids.text_of(gtids.newest(gtids.parse(f"{self.folder.life.inherited},{row['logged']}")))
+        return ""
 
     def is_ours(self, seen: Seen) -> bool:
         """Return whether the agent has started this server."""

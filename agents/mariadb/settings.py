@@ -17,10 +17,10 @@ FLUSH_TWICE: Final = "3"
 DURABLE: Final = {"sync_binlog": "1", FLUSH: "1", "gtid_strict_mode": "1", "binlog_format": "ROW"}
 """The keeper sets these back."""
 MARKED_EVENTS: Final = "replicate_events_marked_for_skip"
-_REPLICA_FILTERS: Final = (
-    *("Do_DB", "Ignore_DB", "Do_Table", "Ignore_Table", "Wild_Do_Table", "Wild_Ignore_Table", "Rewrite_DB"),
-    *("Ignore_Server_Ids", "Do_Domain_Ids", "Ignore_Domain_Ids"),
-)
+_DYNAMIC_FILTERS: Final = ("Do_DB", "Ignore_DB", "Do_Table", "Ignore_Table", "Wild_Do_Table", "Wild_Ignore_Table")
+_REPLICA_FILTERS: Final = (*_DYNAMIC_FILTERS, "Rewrite_DB", "Ignore_Server_Ids", "Do_Domain_Ids", "Ignore_Domain_Ids")
+UNFILTERED: Final = {MARKED_EVENTS: "REPLICATE", **{f"replicate_{name.lower()}": "''" for name in _DYNAMIC_FILTERS}}
+"""A standby sets these before it connects."""
 
 
 def lowered(values: Mapping[str, str]) -> dict[str, str]:

@@ -212,7 +212,7 @@ class Standby:
         server.set(
             rpl_semi_sync_slave_enabled=int(confirming),
             gtid_slave_pos=repr(gtids.text_of(seen.position)),
-            **{settings.MARKED_EVENTS: "REPLICATE"},
+            **settings.UNFILTERED,
         )
         options = {
             "MASTER_PORT": server.given.port,

@@ -147,6 +147,7 @@ def test_what_root_writes_on_a_standby_is_kept(pair, statements):
     [
         (1, "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 3600; START SLAVE"),
         (1, "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0"),
+        (1, "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'app'"),
         (0, "SET GLOBAL rpl_semi_sync_master_enabled = 0"),
         (0, "SET GLOBAL rpl_semi_sync_master_timeout = 1, GLOBAL sync_binlog = 0, GLOBAL read_only = 1"),
         (0, "DROP USER vigil_replication, vigil_keeper@localhost; KILL USER vigil_replication"),

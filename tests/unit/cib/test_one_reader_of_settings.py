@@ -19,6 +19,7 @@ ALLOWED = {
     "crm/cib/settings.py": "the reader",
     "crm/cib/nvsets.py": "the reader's sets",
     "agents/replicated/cluster.py": "it writes its record, and agents may not import crm.cib",
+    "agents/replicated/maintenance.py": "a keeper has to know it, and agents may not import crm.cib",
     "fencing/checks.py": "it checks each written pair, and may not import crm",
     "crm/cib/checks.py": "it checks each written pair",
     "crm/cib/without_fencing.py": "it checks the pairs in the text of a change",
