@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from agents import measurement
 from agents.folders import words
 from agents.folders.ledger import Ledger
 from agents.folders.rules import Report
+from agents.folders.scope import Scope
 from agents.replicated import facts, record, rules
 from agents.replicated.cluster import Cluster, View
 from agents.replicated.record import Record
+from crm.api.client import Client
+from crm.api.errors import ApiError
+
+ANSWER_S: Final = 600.0
+"""Time in which a node has to check its stopped copy. The daemon gives up earlier."""
 
 
 class Sight(NamedTuple):
@@ -71,6 +77,14 @@ class Members(Cluster):
         self.set(view, f"{measurement.PREFIX}{name}", measured, private=True)
         for each in (*words.WARNINGS, words.SCORE, words.CONDITION):
             self.set(view, each.format(name), words.printable(public.get(each, "")))
+
+    def examine(self, scope: Scope, units: Sequence[str], node: str) -> Report | None:
+        """Let a node check its stopped copy. Return None if it cannot, as with version 0.3.0. This is thread-safe."""
+        lists = {"paths": "\n".join(scope.roots), "exclude": "\n".join(scope.excluded), "units": "\n".join(units)}
+        with suppress(ApiError), closing(Client(timeout_s=ANSWER_S)) as client:
+            answer = client.call("folders.examine", node=node, resource=self._given.instance, **lists)
+            return Report(**{name: value for name, value in answer.items() if name in Report._fields})
+        return None
 
     def report_rest(self) -> None:
         """Tell the others what this node knows, although its instance is stopped."""

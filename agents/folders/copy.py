@@ -9,17 +9,16 @@ from __future__ import annotations
 import secrets
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from agents.folders import mounts, rules, tree
+from agents.folders import edits, mounts, rules, scan, tree
 from agents.folders.journal import Journal
 from agents.folders.ledger import Ledger
-from agents.folders.rules import Health, Row
-from agents.folders.scope import Scope
+from agents.folders.rules import Edit, Evidence, Health, Row
+from agents.folders.scope import Scope, is_within
 from agents.folders.tree import Entry
 
 REST_S: Final = 0.2
@@ -37,12 +36,14 @@ def row_for(entry: Entry, term: str, tick: int, origin: str = "") -> Row:
 class Copy:
     """The files of this node. Whoever changes them or the ledger holds `lock`.
 
-    `term`: the present one, while this node is the source. `edits`: the names that differ from the ledger, with True
-    for a loss. `changed` gets the files that the application has changed.
+    `term`: the present one, while this node is the source. `edits`: the names that differ from the ledger. `covered`:
+    the mounts that hide files of the source. `changed` gets the files that the application has changed.
     """
 
-    def __init__(self, scope: Scope, home: Path, compare_s: float, changed: Callable[[str], None]) -> None:
-        self.scope, self.home, self.compare_s, self._changed = scope, home, compare_s, changed
+    def __init__(
+        self, scope: Scope, home: Path, compare_s: float, changed: Callable[[str], None], units: Sequence[str] = ()
+    ) -> None:
+        self.scope, self.home, self.compare_s, self._changed, self._units = scope, home, compare_s, changed, units
         self._parts = ExitStack()
         self.ledger = Ledger(home / "ledger")
         self._parts.callback(self.ledger.close)
@@ -51,14 +52,22 @@ class Copy:
         self._feed = self._parts.enter_context(self.journal.feed())
         self.notes = self._saved = self.ledger.notes()
         self.lock, self._noting = threading.RLock(), threading.Lock()
-        self.term, self.problem, self.health = "", "", Health.CHECKING
-        self.edits: dict[str, bool] = {}
+        self.term, self.problem, self.evidence = "", "", Evidence(Health.CHECKING)
+        self.edits: dict[str, Edit] = {}
+        self.covered: frozenset[str] = frozenset()
+        self._visitors: dict[str, float] = {}
+        """The mounts that the service has not used yet, each with a time just before it appeared."""
+        self._looked_s = 0.0
         self.unmounted: list[str] = []
         self._ground: mounts.Ground | None = None
         self._compared, self._ledger_term = 0.0, ""
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._keep, daemon=True)
         self._thread.start()
+
+    @property
+    def health(self) -> Health:
+        return self.evidence.health
 
     def close(self) -> None:
         self._closed.set()
@@ -69,7 +78,9 @@ class Copy:
     def note(self, **values: Any) -> None:
         """Change the notes. A full disk must not stop the service, so a later call may have to save them."""
         with self._noting, suppress(OSError):
-            self.notes = self.notes._replace(**values)
+            before, self.notes = self.notes, self.notes._replace(**values)
+            if (tuple(before.position), before.leading) != (tuple(self.notes.position), self.notes.leading):
+                self.notes = self.notes._replace(changed_s=time.time())
             if self.notes != self._saved:
                 self.ledger.save(self.notes)
                 self._saved = self.notes
@@ -77,9 +88,10 @@ class Copy:
     def lead(self, version: tuple[int, int]) -> None:
         """Begin a term under a record with this version."""
         with self.lock:
-            trusted = self.health in (Health.SOUND, Health.CRASHED) and version[0] == self.notes.era
+            own = self.health is Health.EDITED and self.notes.led
+            trusted = (own or self.health in (Health.SOUND, Health.CRASHED)) and version[0] == self.notes.era
             self._begin_term(version, self.notes.history if trusted else {})
-            self.health = Health.SOUND
+            self.evidence = Evidence(Health.SOUND)
             self._feed.news.set()
 
     def resign(self) -> None:
@@ -89,13 +101,21 @@ class Copy:
                 with suppress(OSError):
                     self.settle()
                     self.note(leading=False)
-                self.term = ""
+                self.term, self.covered = "", frozenset()
 
     def check_ground(self) -> None:
         """Raise OSError if the folders are no longer those that were compared with the ledger."""
         if self.unmounted or mounts.ground_of(self.scope) != self._ground:
             self._feed.news.set()
             raise OSError("a folder was replaced or unmounted")
+
+    def settle_all(self) -> int:
+        """Do the same as `settle`, and also find the changes that the kernel has not reported. This is fast."""
+        with self.lock:
+            self.settle(fully=bool(self.journal.blind))
+            for name, _, _ in self._compare(scan.suspects(self.scope, self.ledger)):
+                self.journal.mark(name)
+            return self.settle()
 
     def settle(self, *, fully: bool = False) -> int:
         """Deal with all changes so far, and return their last tick. Raise OSError."""
@@ -118,7 +138,9 @@ class Copy:
             if self.term:
                 history = rules.extended(self.notes.history, self.term, tick)
                 self.note(position=[*self.notes.position[:3], tick], history=history)
-            self.health = Health.SOUND if self.term else self._judged()
+                self.evidence = Evidence(Health.SOUND)
+            else:
+                self.evidence = edits.weigh(self.scope, self.ledger, self.notes, self.edits, self._units)
             return self.journal.tick
 
     def received(self, rows: Mapping[str, Row | None]) -> None:
@@ -127,6 +149,8 @@ class Copy:
             self.ledger.write(rows.items())
             for name in rows:
                 self.edits.pop(name, None)
+            for point in [each for each in self._visitors if any(is_within(name, each) for name in rows)]:
+                self._adopt(point)
 
     def _keep(self) -> None:
         while not self._closed.is_set():
@@ -144,22 +168,46 @@ class Copy:
 
     def _begin_term(self, version: Iterable[int], history: Mapping[str, int]) -> None:
         position = [*version, self.notes.position[2] + 1, 0]
-        self.note(scope=self.scope.digest, position=position, history=history, leading=True)
+        self.note(scope=self.scope.digest, position=position, history=history, leading=True, following=False, led=True)
         self.term = secrets.token_hex(6)
 
     def _find_ground(self) -> None:
-        ground = mounts.ground_of(self.scope)
-        if ground == self._ground:
-            return
-        self.unmounted = mounts.missing(self.scope, self.notes.mounts)
-        if self.unmounted:
-            self.health, self._ground = Health.UNMOUNTED, None
-            raise OSError(f"{', '.join(self.unmounted)} is not mounted")
-        if self.term:  # Nobody knows where the new folder comes from.
-            self._begin_term(self.notes.position[:2], {})
-        self.journal.watch_all()
-        self.note(mounts=sorted(ground.points))
-        self._ground, self._feed.gap = ground, True
+        now_s, ground = time.time(), mounts.ground_of(self.scope)
+        if ground != self._ground:
+            self.unmounted = mounts.needed(self.scope, self.notes.mounts, self.ledger)
+            if self.unmounted:
+                self.evidence, self._ground = Evidence(Health.UNMOUNTED), None
+                raise OSError(f"{', '.join(self.unmounted)} is not mounted")
+            hides = self._meet(ground, self._ground or ground)
+            if self.term:  # Nobody knows where the files of a mount come from that hides others.
+                history = rules.extended(self.notes.history, self.term, self.journal.drain())
+                self._begin_term(self.notes.position[:2], {} if hides else history)
+            self.journal.watch_all()
+            self._ground, self._feed.gap = ground, True
+        self._looked_s = now_s
+        for point in [each for each, since_s in self._visitors.items() if now_s - since_s > mounts.VISIT_S]:
+            if point not in self.covered:
+                self._adopt(point)
+
+    def _meet(self, ground: mounts.Ground, former: mounts.Ground) -> bool:
+        """Note the mounts that have come and gone. Return whether a new one hides files."""
+        changed = {
+            each for each in {*ground.points, *former.points} if ground.points.get(each) != former.points.get(each)
+        }
+        new = (changed & ground.points.keys()) - self._visitors.keys()
+        hiding = {each for each in new if mounts.lacks_files(self.scope, each, self.ledger)}
+        staying = {each: since_s for each, since_s in self._visitors.items() if each not in changed}
+        self._visitors = staying | dict.fromkeys(new, self._looked_s)
+        self.covered = (self.covered - changed) | (hiding if self.term else set())
+        self.note(
+            mounts=sorted(each for each in ground.points if each in self.notes.mounts or each not in self._visitors)
+        )
+        return bool(hiding)
+
+    def _adopt(self, point: str) -> None:
+        del self._visitors[point]
+        self.covered -= {point}
+        self.note(mounts=sorted({*self.notes.mounts, point}))
 
     def _differences(self) -> Iterator[str]:
         known = 0
@@ -168,7 +216,8 @@ class Copy:
             known += row is not None
             if row is None or row.stamp != entry.stamp:
                 yield entry.name
-        if known != sum(1 for _ in self.ledger.names()):
+        self.ledger.sums()  # The first call is slow, and must not fall into a planned move.
+        if known != self.ledger.count():
             yield from (name for name in self.ledger.names() if not (self.scope.has(name) and tree.look(name)))
         self._compared = time.monotonic()
 
@@ -183,6 +232,10 @@ class Copy:
             self.ledger.begin_term(self.term, self.notes.history)
             self._ledger_term = self.term
         differing, tick = self._compare(names) if names else [], self.journal.drain()
+        files = [entry for _, entry, _ in differing if entry and entry.kind != tree.FOLDER]
+        for point, since_s in self._visitors.copy().items():
+            if any(is_within(each.name, point) and each.ctime_ns / 1e9 > since_s for each in files):
+                self._adopt(point)
         self.ledger.write((name, entry and row_for(entry, self.term, tick)) for name, entry, _ in differing)
         for name, _, _ in differing:
             if name not in self.edits:
@@ -194,17 +247,5 @@ class Copy:
         self.ledger.write((name, None) for name, _, _ in differing if not self.scope.has(name))
         for name in names:
             self.edits.pop(name, None)
-        self.edits.update((name, _is_loss(entry, row)) for name, entry, row in differing if self.scope.has(name))
-
-    def _judged(self) -> Health:
-        lost = [name for name, is_loss in self.edits.items() if is_loss]
-        files = sum(1 for _ in islice(self.ledger.names(), 2 * len(lost)))
-        emptied = any(tree.is_empty(self.scope, root) for root in set(map(self.scope.root_of, lost)))
-        return rules.health(self.notes, edited=bool(self.edits), lost=len(lost), files=files, emptied=emptied)
-
-
-def _is_loss(entry: Entry | None, row: Row | None) -> bool:
-    if row is None or row.mtime is None:
-        return False
-    # After a power cut, a file that was never flushed can have its name, but no content.
-    return entry is None or entry.mtime_ns / 1e9 < row.mtime or (entry.size == 0 and row.size > 0)
+        within = (each for each in differing if self.scope.has(each[0]))
+        self.edits.update((name, edits.edit_of(name, entry, row, self.notes)) for name, entry, row in within)

@@ -12,7 +12,7 @@ import select
 import socket
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -22,10 +22,11 @@ from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
 from agents.folders.copy import Copy
 from agents.folders.link import Certificates
-from agents.folders.rules import Health, Report
+from agents.folders.rules import Evidence, Health, Kind, Report
 from agents.folders.service import Service
 from agents.folders.source import Source
 from agents.folders.spare import InUse, Spare
+from agents.folders.witnesses import Witnesses
 from agents.folders.words import Condition
 from agents.measurement import Measurement
 from agents.replicated import verdict
@@ -43,13 +44,19 @@ FIRST_CHECK_S: Final = 10.0
 PATIENCE_S: Final = 10.0
 """Time for which a demotion waits for a spare that does not get on, and a promotion for its entitlement."""
 SHELVES_S: Final = 2.0
+HANDOVER_S: Final = 30.0
+"""For so long after its source was last seen, a spare asks no stopped node. That would delay a move or a failover."""
 
 
 class Keeper:
     def __init__(self, given: Folders) -> None:
         self._given, self._me, self._members = given, given.node, Members(given)
         self._service = Service(given)
-        self._copy = Copy(given.scope, self._members.home, given.compare_every, self._service.changed)
+        units = given.units.split()
+        self._copy = Copy(given.scope, self._members.home, given.compare_every, self._service.changed, units)
+        self._witnesses = Witnesses(partial(self._members.examine, given.scope, units))
+        self._served_s = 0.0
+        """When a running source was last seen."""
         self._certificates = Certificates(self._members.key_file, self._me)
         self._source: Source | None = None
         self._spare: Spare | None = None
@@ -119,8 +126,20 @@ class Keeper:
             health not in (Health.CHECKING, Health.UNMOUNTED) and copy.notes.scope != copy.scope.digest and not is_last
         ):
             health = Health.INCOMPLETE
-        own = Report(sight.informed, health, copy.notes.position, self._source is not None)
-        return sight._replace(reports={**sight.reports, self._me: own})
+        sending = self._source is not None
+        if sending or (sight.record and sight.reports.get(sight.record.primary, Report()).sending and not is_last):
+            self._served_s = time.time()
+        own = rules.report(copy.notes, copy.evidence if health is copy.health else Evidence(health))
+        own = own._replace(informed=sight.informed, sending=sending)
+        others = {node: each for node, each in sight.reports.items() if node != self._me}
+        return sight._replace(reports={**others, self._me: own})
+
+    def _weighed(self, sight: Sight) -> dict[str, Report]:
+        """Return the reports for the choice of a primary. They include the copies whose instance is stopped."""
+        own = sight.reports[self._me]
+        reports = {**sight.reports, self._me: own._replace(served_s=max(own.served_s, self._served_s))}
+        calm = self._promoted or sight.chosen or not sight.record or 0 <= time.time() - self._served_s < HANDOVER_S
+        return reports | self._witnesses.heard({} if calm else reports)
 
     def _act(self, sight: Sight) -> Sight:
         record, copy = sight.record, self._copy
@@ -204,7 +223,9 @@ class Keeper:
         # The cluster has planned this promotion before the last transfer.
         patience = time.monotonic() + PATIENCE_S
         with suppress(NotNow):
-            while time.monotonic() < patience and self._condition(self._look()) is not Condition.ENTITLED:
+            while time.monotonic() < patience and self._condition(sight := self._look()) is not Condition.ENTITLED:
+                if any(each.health == Health.CHECKING for each in self._weighed(sight).values()):
+                    patience = min(time.monotonic() + PATIENCE_S, deadline - PATIENCE_S)
                 self._round()
                 time.sleep(BUSY_S)
         self._follow("")
@@ -224,7 +245,7 @@ class Keeper:
             with suppress(NotNow):
                 self._round()
             with suppress(OSError):  # A full disk is a good reason to move.
-                self._copy.settle(fully=True)
+                self._copy.settle_all()
             self._end = self._copy.journal.drain()
             # A node that cannot store the record is cut off. To the others, that is a crash.
             with suppress(NotNow):
@@ -267,7 +288,7 @@ class Keeper:
     # --- what the cluster hears ---------------------------------------------------------------------------------------
 
     def _condition(self, sight: Sight) -> Condition:
-        return rules.condition(self._me, sight.record, sight.reports, sight.chosen)
+        return rules.condition(self._me, sight.record, self._weighed(sight), sight.chosen)
 
     def _failure(self) -> str:
         return f"{', '.join(self._copy.unmounted)} is not mounted" if self._copy.unmounted else self._deposed
@@ -279,8 +300,9 @@ class Keeper:
         verdict.write(self._given.file("verdict"), found, ROUND_LIMIT_S + busy_s)
 
     def _publish(self, sight: Sight) -> None:
-        spare, condition, measured = self._spare, self._condition(sight), ""
-        score = rules.score(self._me, sight.record, sight.reports, sight.chosen)
+        spare, reports, measured = self._spare, self._weighed(sight), ""
+        condition = rules.condition(self._me, sight.record, reports, sight.chosen)
+        score = rules.score(self._me, sight.record, reports, sight.chosen)
         if self._promoted and not self._failure():
             condition, score = Condition.ENTITLED, NEVER if sight.chosen - {self._me} else PRIMARY_SCORE
         elif spare and sight.reports.get(spare.source, Report()).sending:
@@ -298,6 +320,7 @@ class Keeper:
             words.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",
             words.TROUBLE: self._trouble(),
             words.RELOAD: self._service.failure,
+            words.DIFFERENCES: "" if condition is Condition.ENTITLED else _differences(self._me, sight.record, reports),
         }
         self._members.tell(sight, sight.reports[self._me], public, measured)
 
@@ -306,7 +329,8 @@ class Keeper:
         if copy.unmounted:
             return f"has not mounted {', '.join(copy.unmounted)}"
         unrepaired = copy.health is Health.OLD and (self._spare is None or self._spare.error)
-        if unrepaired and (lost := [name for name, is_loss in copy.edits.copy().items() if is_loss]):
+        lost = [name for name, each in copy.edits.copy().items() if each.kind in (Kind.LOST, Kind.DELETED)]
+        if unrepaired and lost:
             return f"lacks the last version of {min(lost)}" + (f" and of {len(lost) - 1} more" if lost[1:] else "")
         if copy.problem:
             return f"cannot keep track of its files: {copy.problem}"
@@ -324,6 +348,15 @@ class Keeper:
                 for each in found.existing():
                     shelves.tidy(each)
             time.sleep(SHELVES_S)
+
+
+def _differences(me: str, record: Record | None, reports: Mapping[str, Report]) -> str:
+    """Return what each copy has that this one lacks."""
+    texts = []
+    for node in rules.rivals(me, record, reports) if record else ():
+        other = reports[node]
+        texts.append(f"{node} has {other.summary}" if other.work else f"{node} has later files than {me}")
+    return "; ".join(texts)
 
 
 def _keep_trying(attempt: Callable[[], None], deadline: float) -> None:

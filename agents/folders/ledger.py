@@ -17,6 +17,7 @@ from typing import Final
 from agents.folders.rules import Notes, Row
 
 PAGE: Final = 2000
+_BELOW: Final = "name > ? and name < ?"
 # The exclusive mode needs no file for shared memory, which a full disk would refuse.
 _SCHEMA: Final = """
 pragma locking_mode = exclusive; pragma journal_mode = wal; pragma synchronous = full;
@@ -40,6 +41,7 @@ class Ledger:
 
     def __init__(self, path: Path) -> None:
         self._path, self._lock = path, threading.Lock()
+        self._sums: dict[str, int] | None = None
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
         try:
             self._database = _opened(path)
@@ -71,29 +73,69 @@ class Ledger:
 
     def names(self, top: str = "") -> Iterator[str]:
         """Yield the names below a folder. Default: all."""
-        last, end = os.fsencode(f"{top}/"), os.fsencode(f"{top}0")
+        last, end = _span(top)
         while True:
             with self._using() as database:
-                query = "select name from files where name > ? and name < ? order by name limit ?"
+                query = f"select name from files where {_BELOW} order by name limit ?"
                 page = database.execute(query, (last, end, PAGE)).fetchall()
             yield from (os.fsdecode(name) for (name,) in page)
             if len(page) < PAGE:
                 return
             (last,) = page[-1]
 
+    def count(self, top: str = "") -> int:
+        """Return the number of names below a folder. Default: of all."""
+        with self._using() as database:
+            return int(database.execute(f"select count(*) from files where {_BELOW}", _span(top)).fetchone()[0])
+
+    def newest(self, term: str, limit: int) -> dict[str, int]:
+        """Return the files that were seen last in a term, with their ticks."""
+        query = "select name, tick from files where term = ? and mtime not null order by tick desc limit ?"
+        with self._using() as database:
+            return {os.fsdecode(name): tick for name, tick in database.execute(query, (term, limit))}
+
+    def marks(self, folder: str) -> dict[str, int]:
+        """Return a number for each part of a folder's content. It changes with the name, and with a file's stamp."""
+        span = _span(folder)
+        query = f"select name, stamp, mtime from files where {_BELOW} and not instr(substr(name, ?), x'2f')"
+        with self._using() as database:
+            found = (_marked(*each) for each in database.execute(query, (*span, len(span[0]) + 1)))
+            return {part: mark for _, part, mark in found}
+
+    def sums(self) -> dict[str, int]:
+        """Return the sum of the marks in each folder. Only the first call reads the disk."""
+        with self._using() as database:
+            if self._sums is None:
+                self._sums = {}
+                for each in database.execute("select name, stamp, mtime from files"):
+                    self._add(each, 1)
+            return dict(self._sums)
+
     def write(self, rows: Iterable[tuple[str, Row | None]]) -> None:
         with self._using() as database:
             for name, row in rows:
+                key = os.fsencode(name)
+                if self._sums is not None:
+                    for former in database.execute("select name, stamp, mtime from files where name = ?", (key,)):
+                        self._add(former, -1)
                 if row is None:
-                    database.execute("delete from files where name = ?", (os.fsencode(name),))
+                    database.execute("delete from files where name = ?", (key,))
                 else:
-                    database.execute("replace into files values (?, ?, ?, ?, ?, ?, ?)", (os.fsencode(name), *row))
+                    database.execute("replace into files values (?, ?, ?, ?, ?, ?, ?)", (key, *row))
+                    self._add((key, row.stamp, row.mtime), 1)
 
     def begin_term(self, term: str, history: Mapping[str, int]) -> None:
         """Note that the files which a history does not cover were there at the beginning of a term."""
+        reached = f"case term {'when ? then ? ' * len(history)}else -1 end" if history else "-1"
+        values = [value for each in reversed(list(history.items())) for value in each]
         with self._using() as database:
-            database.create_function("reached", 1, lambda each: history.get(each, -1))
-            database.execute("update files set term = ?, tick = 0 where tick > reached(term)", (term,))
+            database.execute(f"update files set term = ?, tick = 0 where tick > {reached}", (term, *values))
+
+    def _add(self, row: tuple[bytes, str, float | None], sign: int) -> None:
+        if self._sums is not None:
+            folder, _, mark = _marked(*row)
+            if total := self._sums.pop(folder, 0) + sign * mark:
+                self._sums[folder] = total
 
     @contextmanager
     def _using(self) -> Iterator[sqlite3.Connection]:
@@ -101,4 +143,16 @@ class Ledger:
             with self._lock, self._database:
                 yield self._database
         except sqlite3.Error as error:
+            with self._lock:
+                self._sums = None  # They may include rows that were rolled back.
             raise OSError(f"{self._path}: {error}") from None
+
+
+def _span(folder: str) -> tuple[bytes, bytes]:
+    return os.fsencode(f"{folder}/"), os.fsencode(f"{folder}0")
+
+
+def _marked(name: bytes, stamp: str, mtime: float | None) -> tuple[str, str, int]:
+    """Return folder, last part and mark of a row."""
+    folder, _, part = os.fsdecode(name).rpartition("/")
+    return folder, part, hash((part,) if mtime is None else (part, *map(int, stamp.split())))

@@ -1,22 +1,32 @@
-"""Knows the file systems of the folders. An unmounted one looks as if all its files were deleted."""
+"""Knows the file systems of the folders. An unmounted one looks as if all its files were deleted.
+
+A mount is needed if fstab(5) names it, or if the service has used it and files are missing without it. One that appears
+beside a running keeper is a visitor, such as a backup that somebody looks into. It counts as used when a file is
+written to it, or after `VISIT_S`.
+"""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from agents.folders import tree
+from agents.folders.ledger import Ledger
 from agents.folders.scope import Scope, is_within, parent_of
+
+VISIT_S: Final = 3600
 
 
 class Ground(NamedTuple):
-    """What the folders stand on: the mount points above and in them, and the inodes at which their watches begin."""
+    """What the folders stand on: the mounts above and in them, and the inodes at which their watches begin."""
 
-    points: frozenset[str]
+    points: Mapping[str, str]
+    """The identity of the uppermost mount at each point."""
     inodes: tuple[int, ...]
 
 
@@ -28,7 +38,23 @@ def mounted() -> dict[str, str]:
 def ground_of(scope: Scope) -> Ground:
     entries = (tree.look(name) for root in scope.roots for name in (parent_of(root), root))
     inodes = tuple(each.inode if each and each.kind == tree.FOLDER else 0 for each in entries)
-    return Ground(frozenset(point for point in mounted() if matters(scope, point)), inodes)
+    lines = map(bytes.split, Path("/proc/self/mountinfo").read_bytes().splitlines())
+    points = {_unescaped(words[4]): b" ".join((words[0], *words[2:4])).decode(errors="replace") for words in lines}
+    return Ground({point: identity for point, identity in points.items() if matters(scope, point)}, inodes)
+
+
+def needed(scope: Scope, used: Collection[str], ledger: Ledger) -> list[str]:
+    """Return the mount points that are needed, and have no file system now."""
+    return missing(scope, [point for point in {*used} - mounted().keys() if lacks_files(scope, point, ledger)])
+
+
+def lacks_files(scope: Scope, point: str, ledger: Ledger) -> bool:
+    """Return whether one of the ledger's files at a mount point is missing or older."""
+    for name in filter(scope.has, chain([point], ledger.names(point.rstrip("/")))):
+        row, entry = ledger.row(name), tree.look(name)
+        if row and row.mtime is not None and (entry is None or entry.mtime_ns / 1e9 < row.mtime):
+            return True
+    return False
 
 
 def missing(scope: Scope, known: Collection[str] = ()) -> list[str]:
@@ -54,5 +80,8 @@ def _table(path: str) -> Iterator[tuple[str, str, str]]:
     with suppress(FileNotFoundError):
         for words in map(bytes.split, Path(path).read_bytes().splitlines()):
             if len(words) > 3 and not words[0].startswith(b"#"):
-                point = re.sub(rb"\\([0-3][0-7]{2})", lambda found: bytes([int(found[1], 8)]), words[1])
-                yield os.fsdecode(point), os.fsdecode(words[2]), os.fsdecode(words[3])
+                yield _unescaped(words[1]), os.fsdecode(words[2]), os.fsdecode(words[3])
+
+
+def _unescaped(point: bytes) -> str:
+    return os.fsdecode(re.sub(rb"\\([0-3][0-7]{2})", lambda found: bytes([int(found[1], 8)]), point))

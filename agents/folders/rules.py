@@ -7,13 +7,19 @@ last change. Only a copy in the newest record serves unasked, and only if its di
 A term is the time in which one process is the source. It numbers its changes with ticks. A copy's history has the tick
 that it has reached in each term. Each file in a ledger has the term and the tick at which it was seen. If the source's
 history covers them, it has had this version or a later one, and has replaced it on purpose. Every other version is set
-aside. A copy that somebody has changed behind its ledger forgets its history when it becomes the source. No clock
+aside. A copy that has lost files, or a spare that was edited, forgets its history when it becomes the source. No clock
 takes part in this.
+
+While no source runs, each copy also weighs what the other present ones have. It does not serve if it lacks changes of
+the last source, or the work of a service that somebody has run by hand since then. If each lacks something, all wait.
+Clocks only decide whether such work is later than the cluster's own.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -24,7 +30,11 @@ from agents.replicated.rules import NEVER, PRIMARY_SCORE, RESERVE_SCORE, STANDBY
 MAX_TERMS: Final = 200
 """Length of a history. A node that was away for more terms sets all that differs aside."""
 MANY: Final = 10
-"""So many deletions at once are suspect, if they are most of a folder."""
+"""So many new or missing files are no stray edit."""
+LEFT_S: Final = 10.0
+"""A running keeper enters each change into its ledger within this time. So a crash leaves no longer series out."""
+SLACK_S: Final = 2.0
+"""The times of files are coarser than the clock, and a change is noted a moment after it was made."""
 
 
 class Row(NamedTuple):
@@ -43,7 +53,8 @@ class Notes(NamedTuple):
 
     `scope`: the digest of the paths with which the copy was last complete. `position`: era and serial of the record
     at the beginning of the last term, the number of that term, and the tick. `leading`: the application may have
-    changed files since the last entry in the ledger.
+    changed files since the last entry in the ledger. `following`: the keeper may have. `led`: the last term was this
+    node's own. `changed_s`: when the position or the role has last changed. `mounts`: those that the service has used.
     """
 
     record: str = ""
@@ -52,6 +63,17 @@ class Notes(NamedTuple):
     history: Mapping[str, int] = {}
     mounts: Sequence[str] = ()
     leading: bool = False
+    following: bool = False
+    led: bool = False
+    changed_s: float = 0
+
+    @property
+    def was_source(self) -> bool:
+        return self.led or self.leading
+
+    @property
+    def term(self) -> str:
+        return next(reversed(list(self.history)), "")
 
     @property
     def era(self) -> int:
@@ -67,7 +89,7 @@ class Health(StrEnum):
     CRASHED = "crashed"
     """It was the source until its end, and has lost nothing."""
     SHAKEN = "shaken"
-    """The same, but some files are gone. The application has deleted them, or a power cut."""
+    """It has lost some files, as by a power cut. A copy that has them is better."""
     OLD = "old"
     INCOMPLETE = "incomplete"
     UNMOUNTED = "unmounted"
@@ -76,13 +98,83 @@ class Health(StrEnum):
 _WHOLE: Final = (Health.SOUND, Health.EDITED, Health.CRASHED)
 
 
+class Kind(StrEnum):
+    """How a file differs from the ledger."""
+
+    GAINED = "new or changed"
+    DELETED = "deleted"
+    LOST = "lost or older"
+    TOUCHED = "touched"
+    """Its content is the same, or it is a folder."""
+
+
+class Edit(NamedTuple):
+    """`time_s`: when it was made. `tick`: the one in the last term at which a lost file was seen."""
+
+    kind: Kind
+    time_s: float = 0
+    tick: int = 0
+
+
+class Disk(NamedTuple):
+    """`files`: the size of the ledger. `emptied`: a root has lost all. `intact`: ticks of the newest sound files."""
+
+    edits: Mapping[str, Edit]
+    files: int = 0
+    emptied: bool = False
+    booted_s: float = 0
+    intact: Sequence[int] = ()
+
+
+class Work(StrEnum):
+    """Where the changes come from that a copy has beyond its ledger."""
+
+    NONE = ""
+    LEFT = "left"
+    """They are the last ones of a source that has crashed."""
+    STRAY = "stray"
+    SERVED = "served"
+    """They are many, or the service was started by hand."""
+
+
+class Evidence(NamedTuple):
+    """The judgement of a disk. `Report` explains the fields."""
+
+    health: Health
+    work: Work = Work.NONE
+    worked_s: float = 0
+    lost: int = 0
+    floor: int | None = None
+    summary: str = ""
+
+
 class Report(NamedTuple):
-    """What a node tells the others. `health` is empty while its instance is stopped."""
+    """What a node tells the others. `health` is empty while its instance is stopped.
+
+    Version 0.3.0 sends and reads only the first four fields.
+    """
 
     informed: bool = False
     health: str = ""
     position: Sequence[int] = (0, 0, 0, 0)
     sending: bool = False
+    work: str = Work.NONE
+    worked_s: float = 0
+    """The time of the last change of this work."""
+    lost: int = 0
+    floor: int | None = None
+    """A spare that has reached this tick lacks fewer files than this former source."""
+    summary: str = ""
+    crashed: bool = False
+    """It was the source, and has not ended its term."""
+    served_s: float = 0
+    """The last time at which it is known to have been, or to have followed, a running source."""
+    resting: bool = False
+    """Its instance is stopped. The health comes from an examination."""
+
+    @property
+    def runs(self) -> bool:
+        return bool(self.health) and not self.resting
 
 
 class Progress(NamedTuple):
@@ -111,15 +203,71 @@ def extended(history: Mapping[str, int], term: str, tick: int) -> dict[str, int]
     return dict(list({**history, term: tick}.items())[-MAX_TERMS:])
 
 
-def health(notes: Notes, *, edited: bool, lost: int, files: int, emptied: bool) -> Health:
-    """Judge a disk. `lost`: the number of the ledger's `files` that are missing or older. `emptied`: all of a root."""
+def judge(notes: Notes, disk: Disk, has_started: Callable[[float, float], bool]) -> Evidence:
+    """Judge a disk. `has_started` says whether the service was started on this node between two times."""
     if not notes.scope:
-        return Health.INCOMPLETE
+        return Evidence(Health.INCOMPLETE)
+    counts = Counter(each.kind for each in disk.edits.values())
+    health = _health(notes, disk, counts)
+    # Only the source deletes on purpose. An emptied one counts as damaged.
+    kinds = (Kind.GAINED, Kind.DELETED) if notes.was_source and health is not Health.OLD else (Kind.GAINED,)
+    # An older file is one whose deletion a power cut has undone.
+    times = [each.time_s for each in disk.edits.values() if each.kind in kinds]
+    times = [each for each in times if each > notes.changed_s - SLACK_S]
+    work, lost, floor = _work(notes, disk, times, counts[Kind.GAINED], has_started), counts[Kind.LOST], None
+    if health is Health.SHAKEN and notes.was_source:
+        by_hand = work in (Work.STRAY, Work.SERVED)
+        floor = (0 if lost >= MANY else None) if by_hand else _floor(disk, len(times))
+    return Evidence(health, work, max(times, default=0), lost, floor, _summary(disk.edits, counts))
+
+
+def _health(notes: Notes, disk: Disk, counts: Mapping[Kind, int]) -> Health:
+    missing = counts[Kind.LOST] + counts[Kind.DELETED]
+    lost = counts[Kind.LOST] if notes.was_source else missing
+    if disk.emptied or (missing > 1 and 2 * missing > disk.files) or (lost >= MANY and not notes.leading):
+        return Health.OLD
     if lost:
-        return Health.SHAKEN if notes.leading and 2 * lost <= files and not emptied else Health.OLD
+        return Health.SHAKEN
     if notes.leading:
         return Health.CRASHED
-    return Health.EDITED if edited else Health.SOUND
+    return Health.EDITED if disk.edits else Health.SOUND
+
+
+def _work(
+    notes: Notes, disk: Disk, times: Sequence[float], gained: int, has_started: Callable[[float, float], bool]
+) -> Work:
+    if not times:
+        return Work.NONE
+    since_s = notes.changed_s
+    if notes.leading or notes.following:
+        if since_s < disk.booted_s < max(times):
+            since_s = disk.booted_s
+        elif max(times) - min(times) <= LEFT_S:
+            return Work.LEFT if notes.leading else Work.NONE
+    return Work.SERVED if gained >= MANY or (since_s and has_started(since_s, max(times) + SLACK_S)) else Work.STRAY
+
+
+def _floor(disk: Disk, unnoted: int) -> int | None:
+    """Return the first tick at which a spare has more of the lost files than it lacks of the others."""
+    lost, intact = sorted(each.tick for each in disk.edits.values() if each.kind is Kind.LOST), sorted(disk.intact)
+    for tick in sorted({*lost, *intact}):
+        if bisect_right(lost, tick) > len(intact) - bisect_right(intact, tick) + unnoted:
+            return tick
+    return None
+
+
+def _summary(edits: Mapping[str, Edit], counts: Mapping[Kind, int]) -> str:
+    parts = []
+    for kind in (Kind.GAINED, Kind.DELETED, Kind.LOST):
+        if count := counts[kind]:
+            name = min(name for name, each in edits.items() if each.kind is kind)
+            parts.append(f"{count} {kind} files, such as {name}" if count > 1 else f"the {kind} file {name}")
+    return ", and ".join(parts)
+
+
+def report(notes: Notes, evidence: Evidence) -> Report:
+    """Return the report of a copy that is not the source."""
+    return Report(position=notes.position, crashed=notes.leading, served_s=notes.changed_s, **evidence._asdict())
 
 
 def condition(me: str, record: Record | None, reports: Mapping[str, Report], chosen: Collection[str]) -> Condition:
@@ -135,16 +283,55 @@ def condition(me: str, record: Record | None, reports: Mapping[str, Report], cho
         return Condition.BEHIND
     if not own.informed:
         return Condition.UNINFORMED
-    if me != record.primary:
-        waits = reports.get(record.primary, Report()).health == Health.CHECKING
-        return Condition.OUTRANKED if waits else Condition.ENTITLED
-    # No spare can be ahead of its source, unless that was set back together with its ledger. The ledger of a source
-    # that still runs, or has crashed, may lack the last ticks.
-    exact = 4 if own.health in (Health.SOUND, Health.EDITED) and not own.sending else 3
-    if any(tuple(each.position[:exact]) > tuple(own.position[:exact]) for each in reports.values()):
+    if me == record.primary and any(_is_ahead(each, own) for each in reports.values()):
         return Condition.OLD
-    better = (reports.get(node, Report()).health in (*_WHOLE, Health.CHECKING) for node in record.standbys)
-    return Condition.OUTRANKED if own.health == Health.SHAKEN and any(better) else Condition.ENTITLED
+    if rivals(me, record, reports):
+        return Condition.OVERTAKEN
+    awaited = reports.values() if me == record.primary and not own.sending else [reports.get(record.primary, Report())]
+    if checking := [each for each in awaited if each.health == Health.CHECKING]:
+        return Condition.CHECKING if all(each.resting for each in checking) else Condition.OUTRANKED
+    return Condition.ENTITLED
+
+
+def rivals(me: str, record: Record, reports: Mapping[str, Report]) -> list[str]:
+    """Return the nodes with changes that this copy lacks, and must not lose unasked."""
+    own = reports[me]
+    if reports.get(record.primary, Report()).sending:
+        return []
+
+    def is_rival(node: str, other: Report) -> bool:
+        if other.work == Work.SERVED and other.worked_s > own.served_s:
+            return True
+        if node == record.primary:
+            return _has_more(other, own)
+        if me != record.primary:
+            return False
+        # For one lost file, the service does not wait for a copy that cannot take over.
+        takes_over = other.runs and node in record.standbys
+        is_better = other.health in _WHOLE and _reaches_floor(other, own) and (takes_over or own.lost > 1)
+        return is_better or _is_ahead(other, own)
+
+    return sorted(node for node, other in reports.items() if node != me and is_rival(node, other))
+
+
+def _is_ahead(spare: Report, source: Report) -> bool:
+    """Return whether a source was set back with its ledger. One that still runs may not have noted its last ticks."""
+    exact = 3 if source.sending else 4
+    return tuple(spare.position[:exact]) > tuple(source.position[:exact])
+
+
+def _has_more(source: Report, spare: Report) -> bool:
+    """Return whether the last source has changes that a spare in the record lacks."""
+    if source.work in (Work.STRAY, Work.SERVED):
+        return True
+    if not source.crashed or source.health not in (Health.CRASHED, Health.SHAKEN) or _reaches_floor(spare, source):
+        return False
+    theirs, mine = tuple(source.position), tuple(spare.position)
+    return theirs > mine or (theirs == mine and source.work == Work.LEFT)
+
+
+def _reaches_floor(spare: Report, source: Report) -> bool:
+    return source.floor is not None and tuple(spare.position) >= (*source.position[:3], source.floor)
 
 
 def score(me: str, record: Record | None, reports: Mapping[str, Report], chosen: Collection[str]) -> str:
@@ -155,12 +342,12 @@ def score(me: str, record: Record | None, reports: Mapping[str, Report], chosen:
         return PRIMARY_SCORE
     own = reports[me]
     if not reports.get(record.primary, Report()).sending:
-        rivals = (each for node, each in reports.items() if node in record.entitled and each.health in _WHOLE)
-        if any(tuple(each.position) > tuple(own.position) for each in rivals):
+        others = (each for node, each in reports.items() if node in record.entitled and each.health in _WHOLE)
+        if any(each.runs and tuple(each.position) > tuple(own.position) for each in others):
             return RESERVE_SCORE
     if me == record.primary:
         return PRIMARY_SCORE
-    return RESERVE_SCORE if own.health == Health.EDITED else STANDBY_SCORE
+    return RESERVE_SCORE if own.health in (Health.EDITED, Health.SHAKEN) else STANDBY_SCORE
 
 
 def promoted(me: str, last: Record | None, scope: str, *, chosen: bool, now_s: int) -> Record:

@@ -9,7 +9,7 @@ from typing import Final
 
 SHELF: Final = ".vigil-folders"
 """The agent's own folder at the top of a file system."""
-_NEVER: Final = frozenset((SHELF, "lost+found"))
+NEVER_COPIED: Final = frozenset((SHELF, "lost+found"))
 _NOTHING_IN: Final = (
     *("/proc", "/sys", "/dev", "/run", "/boot", "/etc/vigil", "/var/lib/vigil", "/usr/lib/vigil", "/etc/corosync"),
     *("/etc/hostname", "/etc/machine-id", "/etc/fstab", "/etc/passwd", "/etc/group", "/etc/shadow", "/etc/network"),
@@ -87,4 +87,4 @@ class Scope:
             wanted = pattern.rstrip("/").split("/")
             if len(wanted) <= len(parts) and all(map(fnmatchcase, parts[-len(wanted) :], wanted)):
                 return True
-        return parts[-1] in _NEVER
+        return parts[-1] in NEVER_COPIED

@@ -76,6 +76,7 @@ class Spare:
             if self._link is not None:
                 self._link.cut()
             self._thread.join(RETRY_S)
+        self.copy.note(following=False)
 
     def check_unused(self) -> None:
         self.copy.settle()
@@ -108,6 +109,7 @@ class Spare:
             link.identify([self.source])
             link.send(version=VERSION, scope=self.copy.scope.digest)
             session = _Session(self, link, link.receive())
+            self.copy.note(following=True)
             while not self._closed.is_set():
                 session.round()
 
@@ -165,7 +167,7 @@ class _Session:
         if self._reached:
             history = rules.extended(self._history, self._term, end["reached"])
             position = [*self._position, end["reached"]]
-            copy.note(scope=self._scope.digest, position=position, history=history, leading=False)
+            copy.note(scope=self._scope.digest, position=position, history=history, leading=False, led=False)
             if not self._complete:
                 copy.settle()
             spare.as_of, self._complete = began + end["waited_s"], True

@@ -75,6 +75,32 @@ def folder(name: str, *, below: str = "/", create: int = 0) -> Iterator[str]:
         os.close(descriptor)
 
 
+class Cursor:
+    """Opens one folder after the other. The parent of the last one stays open, so most need one system call."""
+
+    def __init__(self) -> None:
+        self._parent, self._outer, self._inner = "", -1, -1
+
+    def __enter__(self) -> Cursor:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for descriptor in {self._outer, self._inner} - {-1}:
+            os.close(descriptor)
+
+    def enter(self, name: str) -> int:
+        """Return a descriptor of a folder. It is valid until the next call."""
+        if (parent := parent_of(name)) != self._parent:
+            with folder(parent) as path:
+                former, self._outer, self._parent = self._outer, os.open(path, os.O_RDONLY), parent
+            if former >= 0:
+                os.close(former)
+        former, self._inner = self._inner, os.open(name.rpartition("/")[2], _FOLDER_ONLY, dir_fd=self._outer)
+        if former >= 0:
+            os.close(former)
+        return self._inner
+
+
 @contextmanager
 def reach(name: str, *, below: str = "/", create: int = 0) -> Iterator[str]:
     """Yield a path for a name in which only the last part can be a link."""

@@ -20,7 +20,9 @@ WITHHELD: Final = "{}-withheld"
 TROUBLE: Final = "{}-trouble"
 """A sentence about something that is not copied as it should be."""
 RELOAD: Final = "{}-reload-failed"
-WARNINGS: Final = (ASIDE, WITHHELD, TROUBLE, RELOAD)
+DIFFERENCES: Final = "{}-differences"
+"""A sentence about the changes of other copies that keep this one from serving."""
+WARNINGS: Final = (ASIDE, WITHHELD, TROUBLE, RELOAD, DIFFERENCES)
 
 
 class Condition(StrEnum):
@@ -37,6 +39,7 @@ class Condition(StrEnum):
     IN_USE = "in-use"
     UNINFORMED = "uninformed"
     OUTRANKED = "outranked"
+    OVERTAKEN = "overtaken"
 
 
 MEANINGS: Final = {
@@ -51,6 +54,7 @@ MEANINGS: Final = {
     Condition.IN_USE: "fetches no files, because its own are in use outside the cluster's control",
     Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
     Condition.OUTRANKED: "leaves the service to another copy",
+    Condition.OVERTAKEN: "lacks changes that another copy has",
 }
 """Each text continues a sentence that begins with the name of the node."""
 

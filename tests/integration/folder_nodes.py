@@ -81,7 +81,7 @@ class Inside:
     def finish(self) -> int:
         assert isinstance(self._role, Source)
         self._role.final = True
-        return self._copy.settle(fully=True)
+        return self._copy.settle_all()
 
     def has_reached(self, spare: str, tick: int | None = None) -> bool:
         assert isinstance(self._role, Source)

@@ -199,7 +199,9 @@ def test_a_copy_that_has_lost_a_file_while_it_was_off_knows_it(nodes: Nodes) -> 
     nodes.a.crash()
     (nodes.a.shop / "one").unlink()
     nodes.a.boot()
-    assert [each.do("health") for each in nodes.all] == ["old", "sound"]
+    assert [each.do("health") for each in nodes.all] == ["edited", "sound"]
+    (nodes.a.shop / "two").unlink()
+    assert nodes.a.do("health") == "old"
 
 
 def test_an_overflow_of_the_kernels_queue_is_repaired(nodes: Nodes) -> None:

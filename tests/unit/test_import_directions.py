@@ -41,6 +41,7 @@ ALLOWED: dict[str, set[str]] = {
     "agents.folders.words": set(),
     "agents.folders": {
         *("agents", "agents.folders.words", "agents.replicated", "agents.replicated.record", "agents.syscalls"),
+        "crm.api",
     },
     "agents.mariadb": {"agents", "agents.replicated", "agents.replicated.record", "agents.replicated.sight"},
     "agents.postgresql": {

@@ -31,6 +31,7 @@ from crm.daemon.methods.nodes import NodesMethods
 from crm.daemon.methods.quorum import QuorumMethods
 from crm.daemon.methods.report import ReportMethods
 from crm.daemon.methods.resources import ResourceMethods
+from crm.daemon.methods.resting import FOLDERS_EXAMINE, RestingMethods
 from crm.daemon.methods.secrets import SecretMethods
 from crm.daemon.methods.timing import TimingMethods
 from crm.daemon.methods.turn import CURRENT, Turn
@@ -69,6 +70,7 @@ def register(node: Node) -> None:
         "files.list": files.show,
         "files.restore": files.restore,
         "files.discard": files.discard,
+        FOLDERS_EXAMINE: RestingMethods(node).examine,
         "guest.inspect": guests.inspect,
         "guest.prepare": guests.prepare,
         MEASURE: measuring.measure,
@@ -126,6 +128,7 @@ def register(node: Node) -> None:
     node.peers.handler(APPLICATION_STEP, applications.here)
     node.peers.handler(FOLDERS_INSPECT, folders.here)
     node.peers.handler(FILES_STEP, files.here)
+    node.peers.handler(FOLDERS_EXAMINE, RestingMethods(node).here)
     node.peers.handler(GUEST_STEP, guests.here)
     node.peers.handler(MEASURE, measuring.here)
     node.peers.handler(STEP, databases.here)

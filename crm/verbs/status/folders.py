@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from agents.folders import words
 from agents.folders.words import Condition
+from agents.replicated.record import DOUBTFUL, PROPERTY
+from crm.cib.settings import Reader
 from crm.commands.switchover import Switchover
 from crm.policy.model import Node
 from crm.policy.replicas import folders, records
@@ -22,7 +24,8 @@ def warnings(data: Copies) -> Iterator[tuple[Code, str, Remedy]]:
         yield Code.REPLICA_BEHIND, reason, choice(data)
     primary = next((node.name for node in data.primaries), "NODE")
     for node in data.running:
-        aside, withheld, trouble, reload = (node.attributes.get(each.format(data.name)) for each in words.WARNINGS)
+        names = (words.ASIDE, words.WITHHELD, words.TROUBLE, words.RELOAD)
+        aside, withheld, trouble, reload = (node.attributes.get(each.format(data.name)) for each in names)
         if aside:
             reason = f"{node.name} had files that the primary lacks, or other versions. They are kept in {aside}"
             yield Code.DATA_KEPT_ASIDE, reason, Step("Copy what you need to the primary, then delete them.")
@@ -60,15 +63,21 @@ def without_source(data: Copies) -> str:
     hopeful = (None, Condition.CHECKING, Condition.ENTITLED)
     if data.primaries or not data.running or any(folders.condition(data.name, n) in hopeful for n in data.running):
         return ""
-    record = record_of(data.state, data.name)
     reasons = "; ".join(f"{node.name} {data.on(node).text}" for node in data.running)
-    return f"no copy may serve: {reasons}. " + (
-        f"{record.primary} was the last primary" if record else "None is chosen"
-    )
+    differences = (node.attributes.get(words.DIFFERENCES.format(data.name)) for node in data.running)
+    return ". ".join((f"no copy may serve: {reasons}", *dict.fromkeys(filter(None, differences)), _last_primary(data)))
+
+
+def _last_primary(data: Copies) -> str:
+    if (record := record_of(data.state, data.name)) is None:
+        return "None is chosen"
+    if DOUBTFUL in Reader(data.state.cib, data.state.now).option(PROPERTY.format(data.name)).text.split():
+        return f"The restored configuration names {record.primary} as the primary, but there may have been a later one"
+    return f"{record.primary} was the last primary"
 
 
 def choice(data: Copies) -> Step:
-    text = "Bring the newest copy back. Or choose one, and let the other nodes set aside what differs"
+    text = "Bring the newest copy back. Or choose one: the command shows the differences first, and they are set aside"
     return Step(text, _choose(data, "NODE"))
 
 

@@ -33,7 +33,7 @@ def report(health: str = "sound", tick: int = 9, serial: int = 1, informed: bool
         ({"a": report("crashed"), "d": report(serial=2)}, ""),
         ({"a": report("old"), "b": report(tick=3)}, "b"),
         ({"a": report("unmounted"), "b": report("incomplete")}, ""),
-        ({"a": report("shaken"), "b": report(tick=3)}, "b"),
+        ({"a": report("shaken")._replace(floor=3), "b": report(tick=3)}, "b"),
         ({"a": report("shaken"), "d": report()}, "a"),
         ({"a": report("checking"), "b": report()}, ""),
         ({"b": report(informed=False)}, ""),

@@ -1,0 +1,105 @@
+"""A node finds out what has happened to its files, with a keeper and without one."""
+
+from __future__ import annotations
+
+import os
+import random
+import shutil
+import threading
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from pathlib import Path
+
+import pytest
+
+from agents.folders import resting, scan, tree
+from agents.folders.copy import Copy, row_for
+from agents.folders.ledger import Ledger
+from agents.folders.rules import Health, Report, Work
+from agents.folders.scope import Scope
+from agents.folders.witnesses import Witnesses
+from crm.verbs import catching_up
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> Path:
+    (tmp_path / "shop").mkdir()
+    for number in range(20):
+        (tmp_path / f"shop/{number}").write_text("old")
+    return tmp_path / "shop"
+
+
+@pytest.fixture
+def source(shop: Path) -> Iterator[Copy]:
+    with closing(Copy(Scope((str(shop),)), shop.with_name("state"), 900, lambda _: None)) as made:
+        made.lead((1, 1))
+        made.settle()
+        yield made
+
+
+def examined(source: Copy) -> Report:
+    return resting.examine(source.scope, source.home)
+
+
+def test_a_deleted_file_is_told_from_one_that_a_snapshot_lacks(source: Copy, shop: Path) -> None:
+    source.resign()
+    assert (examined(source).health, examined(source).work) == (Health.SOUND, Work.NONE)
+    before_ns = (shop / "3").stat().st_ctime_ns
+    (shop / "3").unlink()
+    os.utime(shop, ns=(before_ns + 10**9, before_ns + 10**9))
+    assert (examined(source).health, examined(source).work) == (Health.EDITED, Work.STRAY)
+    os.utime(shop, ns=(before_ns, before_ns))
+    assert (examined(source).health, examined(source).work) == (Health.SHAKEN, Work.NONE)
+
+
+def test_files_that_were_only_copied_to_another_disk_are_no_work(source: Copy, shop: Path) -> None:
+    source.resign()
+    shutil.copytree(shop.rename(shop.with_name("former")), shop)
+    assert (examined(source).health, examined(source).work) == (Health.EDITED, Work.NONE)
+
+
+def test_a_node_without_a_ledger_is_incomplete_and_stays_untouched(shop: Path) -> None:
+    assert resting.examine(Scope((str(shop),)), shop.with_name("state")).health == Health.INCOMPLETE
+    assert not shop.with_name("state").exists()
+
+
+def test_the_last_check_finds_a_change_that_the_kernel_has_not_reported(source: Copy, shop: Path) -> None:
+    os.link(shop / "7", outside := shop.with_name("outside"))
+    before = source.settle_all()
+    assert source.settle_all() == before
+    outside.write_text("changed")
+    assert source.settle() == before < source.settle_all()
+    assert source.ledger.row(f"{shop}/7").size == len("changed")
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_quick_scan_finds_what_a_full_comparison_finds(shop: Path, seed: int) -> None:
+    dice, scope = random.Random(seed), Scope((str(shop),), ("*.tmp", "x/y") if seed % 2 else ())
+    changes = (
+        *[lambda one, _: one.is_symlink() or one.is_fifo() or one.write_text("x" * dice.randrange(99))] * 3,
+        *[lambda one, _: one.mkdir(parents=True)] * 2,
+        *[Path.rename] * 2,
+        lambda one, _: one.unlink(),
+        lambda one, _: one.is_dir() and shutil.rmtree(one),
+        lambda one, _: one.symlink_to("nowhere"),
+        lambda one, _: os.mkfifo(one),
+    )
+    parts = ("x", "y", "\udcff", "a.tmp", "lost+found")
+    with closing(Ledger(shop.with_name("ledger"))) as ledger:
+        for _ in range(30):
+            for _ in range(20):
+                with suppress(OSError):
+                    dice.choice(changes)(*(shop.joinpath(*dice.choices(parts, k=dice.randint(1, 3))) for _ in "12"))
+            rows = {each.name: row_for(each, "term", 1) for each in tree.walk(scope)}
+            differing = {name for name in {*rows, *ledger.names()} if rows.get(name) != ledger.row(name)}
+            assert set(scan.suspects(scope, ledger)) == {*differing, str(shop)}
+            ledger.write((name, rows.get(name)) for name in differing)
+
+
+def test_a_stopped_node_counts_as_checking_until_it_has_answered() -> None:
+    answered, answers = threading.Event(), {"b": Report(health=Health.EDITED, resting=True), "c": None}
+    witnesses = Witnesses(lambda node: answered.wait() and answers[node])
+    reports = {"a": Report(health=Health.SOUND), "b": Report(), "c": Report(position=(1, 1, 1, 1))}
+    assert [each.health for each in witnesses.heard(reports).values()] == ["sound", "checking", "checking"]
+    answered.set()
+    assert not catching_up.wait(lambda: "" if witnesses.heard(reports) == {**reports, "b": answers["b"]} else "no", 60)
