@@ -29,9 +29,14 @@ def forget(descriptor: int, number: int) -> None:
 
 def read(descriptor: int, size: int = _READ_BYTES) -> Iterator[tuple[int, str, int]]:
     """Yield the watch, the file name and the mask of waiting events. Raise BlockingIOError if there is none."""
+    return (event[:3] for event in read_with_cookies(descriptor, size))
+
+
+def read_with_cookies(descriptor: int, size: int = _READ_BYTES) -> Iterator[tuple[int, str, int, int]]:
+    """Do the same as `read`, and add the number that the two events of one rename share."""
     events, end = os.read(descriptor, size), 0
     while end < len(events):
         begin = end + _EVENT.size
-        number, mask, _, length = _EVENT.unpack_from(events, end)
+        number, mask, cookie, length = _EVENT.unpack_from(events, end)
         end = begin + length
-        yield number, os.fsdecode(events[begin:end].rstrip(b"\0")), mask
+        yield number, os.fsdecode(events[begin:end].rstrip(b"\0")), mask, cookie

@@ -28,6 +28,8 @@ class Measurement(NamedTuple):
     lag_bytes: int | None = None
     problem: str = ""
     lag_s: int | None = None
+    flow_s: int | None = None
+    """The lag of folders without the files that are still open, or that cannot be copied."""
 
     @property
     def position(self) -> tuple[int, int]:
@@ -51,6 +53,7 @@ def parse(text: str) -> Measurement | None:
             int(fields["lag_bytes"]) if "lag_bytes" in fields else None,
             fields.get("problem", ""),
             int(fields["lag_s"]) if "lag_s" in fields else None,
+            int(fields["flow_s"]) if "flow_s" in fields else None,
         )
     except (KeyError, ValueError):
         return None

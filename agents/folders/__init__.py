@@ -10,8 +10,11 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `scope`, `tree`, `mounts` | the configured paths, their files, and their file systems |
 | `journal` | the changes that the kernel reports |
 | `ledger`, `copy` | what this node should have, and how its disk differs from that |
-| `source`, `spare` | the two ends of a connection |
-| `link`, `rsync`, `rsh` | TLS, and rsync inside it |
+| `scan`, `edits` | find these differences fast, and say what has caused them |
+| `witnesses`, `resting` | ask a node whose instance is stopped, and answer |
+| `source`, `spare`, `fetching` | the two ends of a connection |
+| `renames`, `lacks`, `outward` | content with a new name, files that fail, and data behind links |
+| `link`, `rsync`, `rsh`, `holes` | TLS, and rsync and sparse files inside it |
 | `placing`, `shelves` | change the files of a spare, and keep those that nobody else has |
 | `kept`, `restoring`, `kept_step` | list, discard and restore the kept files, for `crm files` |
 | `agent` | the parameters and the OCF actions |

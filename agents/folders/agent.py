@@ -87,6 +87,9 @@ class Folders(Actions):
         self._rest()
 
     def monitor(self) -> State:
+        with suppress(FileNotFoundError):
+            self.log(self.file("news").read_text(encoding="utf-8"), "WARNING")
+            self.file("news").unlink()
         if Daemon(self).path.exists():
             return super().monitor()
         if self.ocf_action == "monitor":

@@ -9,6 +9,7 @@ from __future__ import annotations
 import secrets
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -19,6 +20,7 @@ from agents.folders.journal import Journal
 from agents.folders.ledger import Ledger
 from agents.folders.rules import Edit, Evidence, Health, Row
 from agents.folders.scope import Scope, is_within
+from agents.folders.shelves import Deletions, MassDeletion
 from agents.folders.tree import Entry
 
 REST_S: Final = 0.2
@@ -58,6 +60,9 @@ class Copy:
         self._visitors: dict[str, float] = {}
         """The mounts that the service has not used yet, each with a time just before it appeared."""
         self._looked_s = 0.0
+        self.deletions = Deletions()
+        self.mass_deletions: deque[MassDeletion] = deque()
+        """Those that the cluster has not been told yet."""
         self.unmounted: list[str] = []
         self._ground: mounts.Ground | None = None
         self._compared, self._ledger_term = 0.0, ""

@@ -23,6 +23,8 @@ from agents.folders.scope import Scope, is_within, parent_of
 
 GATHER_S: Final = 0.02
 """The kernel joins equal events while nobody reads them."""
+MAX_LEAVING: Final = 1000
+"""So many renames wait for their second event. It never comes if a file has left the folders."""
 _ARRIVES: Final = inotify.CREATE | inotify.MOVED_TO
 _LEAVES: Final = inotify.DELETE | inotify.MOVED_FROM
 _MASK: Final = _ARRIVES | _LEAVES | inotify.MODIFY | inotify.ATTRIB | inotify.CLOSE_WRITE | inotify.EXCLUDE_UNLINKED
@@ -36,6 +38,8 @@ class Change(NamedTuple):
     events: int = 0
     closed: bool = False
     """The last writer has finished."""
+    origins: frozenset[str] = frozenset()
+    """The names that were renamed to this one."""
 
     @property
     def spoils(self) -> bool:
@@ -47,13 +51,10 @@ class Change(NamedTuple):
         """Whether the content may have changed without events of its own."""
         return bool(self.events & inotify.IS_FOLDER and self.events & (inotify.MOVED_TO | _LEAVES))
 
-    @property
-    def deletes(self) -> bool:
-        return bool(self.events & inotify.DELETE)
-
     def then(self, later: Change) -> Change:
         closed = later.closed or (self.closed and not later.spoils)
-        return Change(min(self.tick, later.tick), min(self.since, later.since), self.events | later.events, closed)
+        tick, since = min(self.tick, later.tick), min(self.since, later.since)
+        return Change(tick, since, self.events | later.events, closed, self.origins | later.origins)
 
 
 class Feed:
@@ -74,6 +75,7 @@ class Journal:
         self._lock = threading.RLock()
         self._feeds: list[Feed] = []
         self._folders: dict[int, str] = {}
+        self._leaving: dict[int, str] = {}
         self._descriptor = inotify.create()
         self._end = os.eventfd(0)
         self._reader = threading.Thread(target=self._listen, daemon=True)
@@ -120,11 +122,19 @@ class Journal:
             for name, change in changes.items():
                 feed.pending[name] = change.then(feed.pending[name]) if name in feed.pending else change
 
-    def mark(self, name: str, events: int = 0) -> None:
+    def peek(self, feed: Feed) -> dict[str, Change]:
+        """Return the changes of a feed, and leave them there."""
+        with self._lock:
+            self.drain()
+            return dict(feed.pending)
+
+    def mark(self, name: str, events: int = 0, origin: str = "") -> None:
         """Tell all readers about a change."""
         with self._lock:
             self.tick += 1
             change = Change(self.tick, time.monotonic(), events, bool(events & inotify.CLOSE_WRITE))
+            if origin:
+                change = change._replace(origins=frozenset((origin,)))
             for feed in self._feeds:
                 feed.pending[name] = feed.pending[name].then(change) if name in feed.pending else change
                 feed.news.set()
@@ -133,7 +143,7 @@ class Journal:
         """Take in all events that the kernel has now. Return the last tick."""
         with self._lock:
             waiting = int.from_bytes(fcntl.ioctl(self._descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
-            for event in inotify.read(self._descriptor, waiting) if waiting else ():
+            for event in inotify.read_with_cookies(self._descriptor, waiting) if waiting else ():
                 try:
                     self._take_in(*event)
                 except OSError as error:
@@ -145,7 +155,7 @@ class Journal:
             self.drain()
             time.sleep(GATHER_S)
 
-    def _take_in(self, number: int, part: str, events: int) -> None:
+    def _take_in(self, number: int, part: str, events: int, cookie: int) -> None:
         if events & inotify.OVERFLOW or (events & inotify.UNMOUNT and number in self._folders):
             self.tick += 1
             for feed in self._feeds:
@@ -157,10 +167,15 @@ class Journal:
         elif (parent := self._folders.get(number)) is not None:
             name = f"{parent.rstrip('/')}/{part}" if part else parent
             if self._scope.has(name):
-                self._changed(name, events)
+                self._changed(name, events, cookie)
 
-    def _changed(self, name: str, events: int) -> None:
-        self.mark(name, events)
+    def _changed(self, name: str, events: int, cookie: int) -> None:
+        origin = self._leaving.pop(cookie, "") if events & inotify.MOVED_TO else ""
+        if events & inotify.MOVED_FROM:
+            self._leaving[cookie] = name
+            if len(self._leaving) > MAX_LEAVING:
+                del self._leaving[next(iter(self._leaving))]
+        self.mark(name, events, origin)
         if events & (_ARRIVES | _LEAVES) and name not in self._scope.roots:
             self.mark(parent_of(name))
         if events & inotify.DELETE:
@@ -169,7 +184,7 @@ class Journal:
             self._forget([number for number, each in self._folders.items() if is_within(each, name)])
         if events & inotify.IS_FOLDER and events & _ARRIVES:
             for _, inner in tree.paths(self._scope, name, self._watch):
-                self.mark(inner)
+                self.mark(inner, origin=origin and origin + inner.removeprefix(name))
 
     def _watch(self, path: str, name: str) -> None:
         try:

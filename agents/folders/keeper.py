@@ -17,7 +17,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from agents.folders import rules, shelves, words
+from agents.folders import lacks, rules, shelves, tree, words
 from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
 from agents.folders.copy import Copy
@@ -33,7 +33,7 @@ from agents.replicated import verdict
 from agents.replicated.cluster import NoQuorum, NotNow
 from agents.replicated.keeping import BUSY_S, CALM_S, listen
 from agents.replicated.record import TAKE_OVER, Record
-from agents.replicated.rules import NEVER, PRIMARY_SCORE
+from agents.replicated.rules import NEVER, PRIMARY_SCORE, RESERVE_SCORE
 from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, State
 
@@ -76,6 +76,7 @@ class Keeper:
             with suppress(NotNow):
                 self._round()
             self._service.tend(promoted=self._promoted)
+            self._leave_news()
             self._write_verdict()
             ready = select.select([requests.fileno(), self._bell], [], [], CALM_S)[0]
             if self._bell in ready:
@@ -168,6 +169,7 @@ class Keeper:
                 self._deaf = f"cannot listen on TCP port {self._given.port}: {os.strerror(error.errno or 0)}"
                 return
         self._source.members, self._source.final = others, self._end is not None
+        self._source.max_lag_s = self._given.max_lag
 
     def _listen(self) -> socket.socket:
         if socket.has_dualstack_ipv6():
@@ -306,23 +308,36 @@ class Keeper:
         if self._promoted and not self._failure():
             condition, score = Condition.ENTITLED, NEVER if sight.chosen - {self._me} else PRIMARY_SCORE
         elif spare and sight.reports.get(spare.source, Report()).sending:
-            lag_s = None if spare.as_of is None else math.ceil(time.monotonic() - spare.as_of)
-            if spare.is_full or isinstance(spare.error, InUse):
-                condition = Condition.FULL if spare.is_full else Condition.IN_USE
-            elif condition is Condition.ENTITLED and (lag_s is None or lag_s > words.FOLLOWS_S):
-                condition = Condition.BEHIND if lag_s is None else Condition.LAGGING
-            problem = words.printable(str(spare.error or "").rpartition("] ")[2])
-            measured = Measurement(int(time.time()), problem=problem, lag_s=lag_s).text()
+            condition, measured = _following(spare, condition), _measured(spare).text()
+            if condition is Condition.PARTIAL:
+                score = RESERVE_SCORE
         public = {
             words.CONDITION: condition,
             words.SCORE: score,
             words.ASIDE: self._aside,
             words.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",
+            words.LACKING: lacks.listed(spare.lacking) if spare else "",
             words.TROUBLE: self._trouble(),
             words.RELOAD: self._service.failure,
             words.DIFFERENCES: "" if condition is Condition.ENTITLED else _differences(self._me, sight.record, reports),
         }
         self._members.tell(sight, sight.reports[self._me], public, measured)
+
+    def _leave_news(self) -> None:
+        """Leave a line that the next monitor writes to the events."""
+        news, waiting = self._given.file("news"), self._copy.mass_deletions
+        if waiting and not news.exists():
+            with suppress(OSError):
+                self._given.file("draft").write_text(self._mass_deletion(waiting[0]), encoding="utf-8")
+                self._given.file("draft").rename(news)
+                waiting.popleft()
+
+    def _mass_deletion(self, mass: shelves.MassDeletion) -> str:
+        undo = f"crm files restore {self._given.service or self._given.instance} --mass"
+        return words.printable(
+            f"mass deletion of at least {mass.files} files in {mass.root}. {self._me} keeps them for a week, "
+            f"while there is room:  {undo}"
+        )
 
     def _trouble(self) -> str:
         copy, source = self._copy, self._source
@@ -338,6 +353,10 @@ class Keeper:
             return f"finds some changes only late: {copy.journal.blind}"
         if source and (name := max((source.standing(node).restless for node in source.members), default="")):
             return f"cannot send {name}, because it is rewritten all the time"
+        if self._spare and (lacking := self._spare.lacking):
+            return f"cannot copy {lacks.with_causes(lacking)}"
+        if source and source.links:
+            return f"does not send the files of {lacks.listed(source.links)}, because it has become a link"
         return self._spare.flaw if self._spare else self._deaf
 
     def _tend_shelves(self) -> None:
@@ -348,6 +367,26 @@ class Keeper:
                 for each in found.existing():
                     shelves.tidy(each)
             time.sleep(SHELVES_S)
+
+
+def _following(spare: Spare, condition: Condition) -> Condition:
+    """Return the condition of a spare beside a running source. `condition`: the one for a failover."""
+    if isinstance(spare.error, InUse):
+        return Condition.IN_USE
+    if spare.is_full or spare.cannot_write:
+        return Condition.FULL if spare.is_full else Condition.UNWRITABLE
+    if condition is not Condition.ENTITLED:
+        return condition
+    if spare.as_of is None or time.monotonic() - spare.as_of > words.FOLLOWS_S:
+        return Condition.BEHIND if spare.as_of is None else Condition.LAGGING
+    return Condition.PARTIAL if spare.lacking or spare.withheld_roots else condition
+
+
+def _measured(spare: Spare) -> Measurement:
+    now, error = time.monotonic(), spare.error
+    lag_s, flow_s = (None if each is None else math.ceil(now - each) for each in (spare.complete_at, spare.as_of))
+    problem = words.printable(tree.cause_of(error)) if error else ""
+    return Measurement(int(time.time()), problem=problem, lag_s=lag_s, flow_s=flow_s)
 
 
 def _differences(me: str, record: Record | None, reports: Mapping[str, Report]) -> str:

@@ -10,7 +10,7 @@ import os
 import sqlite3
 import threading
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -33,6 +33,8 @@ def _opened(path: Path | str) -> sqlite3.Connection:
     except sqlite3.Error:
         database.close()
         raise
+    with suppress(sqlite3.OperationalError):  # A full disk must not hide a ledger of version 0.3.0.
+        database.execute("create index if not exists alike on files (size, mtime)")
     return database
 
 
@@ -83,10 +85,20 @@ class Ledger:
                 return
             (last,) = page[-1]
 
-    def count(self, top: str = "") -> int:
-        """Return the number of names below a folder. Default: of all."""
+    def count(self) -> int:
         with self._using() as database:
-            return int(database.execute(f"select count(*) from files where {_BELOW}", _span(top)).fetchone()[0])
+            return int(database.execute("select count(*) from files").fetchone()[0])
+
+    def count_files(self, top: str) -> int:
+        """Return the number of files and links below a folder."""
+        query = f"select count(mtime) from files where {_BELOW}"
+        with self._using() as database:
+            return int(database.execute(query, _span(top)).fetchone()[0])
+
+    def alike(self, size: int, mtime: float) -> list[str]:
+        with self._using() as database:
+            found = database.execute("select name from files where size = ? and mtime = ?", (size, mtime))
+            return [os.fsdecode(name) for (name,) in found]
 
     def newest(self, term: str, limit: int) -> dict[str, int]:
         """Return the files that were seen last in a term, with their ticks."""

@@ -19,6 +19,8 @@ from typing import Any, Final
 from agents.syscalls import memory_file
 
 VERSION: Final = 1
+LEVEL: Final = 1
+"""What an end knows beyond version 0.3.0, which names no level. Both ends use only what both know."""
 GREETING_S: Final = 5.0
 DEAD_S: Final = 20
 """A connection ends if the other kernel is silent for so long."""
@@ -97,12 +99,18 @@ class Link:
         self._tls.close()
 
     def send(self, **message: Any) -> None:
-        self._tls.sendall(_framed(json.dumps(message).encode()))
+        self.send_bytes(json.dumps(message).encode())
 
-    def receive(self) -> dict[str, Any]:
+    def send_bytes(self, content: bytes) -> None:
+        self._tls.sendall(_framed(content))
+
+    def receive_bytes(self) -> bytes:
         while (frame := self._frame()) is None:
             self._read()
-        message = dict(json.loads(frame))
+        return frame
+
+    def receive(self) -> dict[str, Any]:
+        message = dict(json.loads(self.receive_bytes()))
         if "refused" in message:
             raise ConnectionRefusedError(str(message["refused"]))
         return message

@@ -20,6 +20,7 @@ from agents.folders.ledger import Ledger
 from agents.folders.scope import Scope, is_within, parent_of
 
 VISIT_S: Final = 3600
+_REMOTE: Final = re.compile(r"nfs|cifs|smb|fuse|autofs|ceph|9p|virtiofs|gfs2|ocfs2")
 
 
 class Ground(NamedTuple):
@@ -61,6 +62,19 @@ def missing(scope: Scope, known: Collection[str] = ()) -> list[str]:
     """Return the mount points of the folders that are `known` or in fstab(5), and have no file system now."""
     listed = (point.rstrip("/") for point, _, options in _table("/etc/fstab") if "noauto" not in options.split(","))
     return sorted(point for point in {*known, *listed} - mounted().keys() if point and matters(scope, point))
+
+
+def is_own(name: str, *, beside: str) -> bool:
+    """Return whether a name is on a disk of this node: on that of another name, or on a local one in fstab(5).
+
+    The cluster may mount any other file system, and a look at a remote one can hang.
+    """
+    kinds = mounted()
+    own, other = (
+        max((each for each in kinds if is_within(path, each)), key=len, default="/") for path in (name, beside)
+    )
+    listed = {"/", *(point for point, _, options in _table("/etc/fstab") if "noauto" not in options.split(","))}
+    return own == other or (own in listed and not _REMOTE.match(kinds.get(own, "")))
 
 
 def matters(scope: Scope, point: str) -> bool:

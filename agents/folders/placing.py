@@ -2,22 +2,24 @@
 
 A file reaches the disk before it gets its name, and its name before its row in the ledger. A row goes before its file.
 So after a power cut no file is torn, and the ledger lists nothing that is missing.
+
+A version that the source has had goes to the bin. Any other is set aside, and stays in its place if that fails.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-import stat
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from agents.folders import rules, tree
+from agents.folders import holes, rules, shelves, tree
 from agents.folders.copy import Copy, row_for
 from agents.folders.rules import Row
 from agents.folders.scope import Scope, parent_of
-from agents.folders.shelves import ASIDE, DELETED, Shelves
+from agents.folders.shelves import ASIDE, DELETED, REPLACED, Shelves
 from agents.folders.tree import Entry
 from agents.syscalls import by_library
 
@@ -26,53 +28,103 @@ FLUSH_EACH: Final = 50
 
 
 class Placer:
-    """Works for one round of a source with this term and this history."""
+    """Works for one round of a source with this term and this history. `failed`: files that have failed before."""
 
-    def __init__(self, copy: Copy, term: str, history: Mapping[str, int]) -> None:
-        self._copy, self._term, self._history = copy, term, history
+    def __init__(self, copy: Copy, term: str, history: Mapping[str, int], failed: Collection[str] = ()) -> None:
+        self._copy, self._term, self._history, self._failed = copy, term, history, failed
         self.shelves = Shelves(copy.scope, copy.home)
         self.strangers: set[str] = set()
-        self.set_back = False
-        """An older file has replaced a newer one. It comes from a backup, which may be the wrong one."""
 
-    def install(self, entries: Sequence[Entry], staged: str, tick: int) -> list[str]:
-        """Move received files to their places, folders first. Return those whose folder is missing."""
-        _flush([each.name for each in entries if each.kind == tree.FILE], staged)
+    def install(self, entries: Sequence[Entry], staged: str, tick: int) -> dict[str, str]:
+        """Move received files to their places, folders first.
+
+        Return those that are not there, with the cause. It is empty if the file or its folder is missing.
+        """
+        flush([each.name for each in entries if each.kind == tree.FILE], staged)
         lacking = {pair: tree.strangers(*pair) for pair in {(each.owner, each.group) for each in entries}}
         self.strangers.update(*lacking.values())
-        rows: dict[str, Row | None] = {}
+        rows: dict[str, Row] = {}
+        causes = {}
         with self._copy.lock:
             self._copy.check_ground()
-            try:
-                for entry in entries:
-                    with suppress(*tree.ABSENT):
-                        if placed := self._place(entry, staged):
-                            # Without an origin, each full comparison tries the owner again.
-                            origin = "" if lacking[entry.owner, entry.group] else entry.version
-                            rows[entry.name] = row_for(placed, self._term, tick, origin)
-            finally:
-                _flush(set(map(parent_of, rows)))
-                self._copy.received(rows)
-        return [each.name for each in entries if each.name not in rows]
+            for entry in entries:
+                try:
+                    if placed := self._place(entry, staged):
+                        # Without an origin, each full comparison tries the owner again.
+                        origin = "" if lacking[entry.owner, entry.group] else entry.version
+                        rows[entry.name] = row_for(placed, self._term, tick, origin)
+                except tree.ABSENT:
+                    continue
+                except OSError as error:
+                    causes[entry.name] = tree.cause_of(error)
+            flush({*map(parent_of, rows), *(name for name, row in rows.items() if row.mtime is None)})
+            self._copy.received(rows)
+        return {each.name: causes.get(each.name, "") for each in entries if each.name not in rows}
 
-    def remove(self, entries: Sequence[Entry], *, suspect: bool = False) -> None:
-        """Remove files, and their folders, which come first in `entries`. `suspect`: set all of them aside."""
+    def move(self, entries: Mapping[str, Entry], tick: int) -> set[str]:
+        """Rename files to the entries that have their content. Return the new names of those for which that works."""
         with self._copy.lock:
-            rows = {each.name: self._copy.ledger.row(each.name) for each in entries}
+            self._copy.check_ground()
+            rows = {old: row for old, entry in entries.items() if (row := self._movable(old, entry))}
             self._copy.received(dict.fromkeys(rows))
+            placed: dict[str, Row] = {}
+            for old, row in rows.items():
+                entry = entries[old]
+                try:
+                    with self._changing(old) as former, self._changing(entry.name) as path:
+                        os.rename(former, path)
+                        if found := tree.entry_at(path, entry.name):
+                            placed[entry.name] = row_for(found, self._term, tick, entry.version)
+                except OSError:
+                    if tree.look(old):
+                        placed[old] = row
+            flush(set(map(parent_of, (*rows, *placed))))
+            self._copy.received(placed)
+        return placed.keys() - rows.keys()
+
+    def remove(self, entries: Sequence[Entry]) -> dict[str, str]:
+        """Remove files of one root, and their folders, which come first. Return those that stay, with the cause."""
+        copy, causes, began_s = self._copy, {}, time.time()
+        with copy.lock:
+            rows = {each.name: copy.ledger.row(each.name) for each in entries}
+            copy.received(dict.fromkeys(rows))
+            binned = 0
             for name in reversed(rows):
-                with suppress(*tree.ABSENT), self._changing(name) as path:
-                    if (found := tree.entry_at(path, name)) and found.kind == tree.FOLDER:
-                        self._remove_folder(path, found)
-                        continue
-                    known = found is None or rules.is_superseded(rows[name], found.stamp, self._history)
-                    try:
-                        self.shelves.keep(path, name, DELETED if known and not suspect else ASIDE)
-                    except OSError:
-                        if suspect or not known:
-                            raise
-                    os.unlink(path)
-            _flush(set(map(parent_of, rows)))
+                try:
+                    binned += self._remove(name, rows[name])
+                except tree.ABSENT:
+                    continue
+                except OSError as error:
+                    causes[name] = tree.cause_of(error)
+            flush(set(map(parent_of, rows)))
+            copy.ledger.write((name, rows[name]) for name in causes)
+            if binned:
+                root = copy.scope.root_of(entries[0].name)
+                left = copy.ledger.count_files(root)
+                mass = copy.deletions.count(root, left + binned, left, began_s, time.time())
+                if mass and self.shelves.hold(mass):
+                    copy.mass_deletions.append(mass)
+        return causes
+
+    def _movable(self, old: str, entry: Entry) -> Row | None:
+        found, row = tree.look(old), self._copy.ledger.row(old)
+        if found is None or row is None or row.stamp != found.stamp or tree.look(entry.name):
+            return None
+        return row if entry.version in (found.version, row.origin) else None
+
+    def _remove(self, name: str, row: Row | None) -> bool:
+        """Return whether a file has gone to the bin."""
+        with self._changing(name) as path:
+            if (found := tree.entry_at(path, name)) is None:
+                os.unlink(path)
+                return False
+            known = found.kind == tree.FOLDER or self._is_known(found, row)
+            self._keep(path, name, DELETED if known else ASIDE)
+            if found.kind == tree.FOLDER:
+                self._remove_folder(path, found)
+                return False
+            os.unlink(path)
+            return known
 
     def _remove_folder(self, path: str, found: Entry) -> None:
         try:
@@ -85,42 +137,51 @@ class Placer:
 
     def _place(self, entry: Entry, staged: str) -> Entry | None:
         name = entry.name
+        if name in self._copy.scope.roots:
+            _make_parents(name, staged)
         with self._changing(name) as path, tree.reach(name, below=staged) as new:
             old, fresh = tree.entry_at(path, name), tree.entry_at(new, name)
             if fresh is None or fresh.kind != entry.kind:
                 return None
             if old and (old.kind == tree.FOLDER) != (fresh.kind == tree.FOLDER):
-                self.remove(list(tree.walk(Scope((name,)))))
-            elif old and old.kind != tree.FOLDER and self._is_only_here(old, fresh, staged):
-                self.shelves.keep(path, name, ASIDE)
+                if causes := self.remove(list(tree.walk(Scope((name,))))):
+                    raise OSError(min(causes.values()))
+            elif old and old.kind != tree.FOLDER:
+                if not _has_all_of(fresh, old, staged):
+                    self._keep(path, name, REPLACED if self._is_known(old, self._copy.ledger.row(name)) else ASIDE)
+                elif old.version == fresh.version:  # It may be locked.
+                    flush([name] if old.kind == tree.FILE else [])
+                    return old
             if fresh.kind == tree.FOLDER:
-                _make_like(new, entry)
+                _make_like(new, name)
+                set_time(entry)
             else:
                 os.rename(new, path)
             placed = tree.entry_at(path, name)
             untouched = placed and (placed.kind == tree.FOLDER or placed.version == fresh.version)
             return placed if untouched else None
 
-    def _is_only_here(self, old: Entry, fresh: Entry, staged: str) -> bool:
-        row = self._copy.ledger.row(old.name)
-        if rules.is_superseded(row, old.stamp, self._history):
-            if fresh.mtime_ns >= old.mtime_ns:
-                return False
-            self.set_back = True
-        if tree.LINK in (old.kind, fresh.kind):
-            return (old.kind, old.traits) != (fresh.kind, fresh.traits)
-        own = tree.checksum(old.name, old.size) if old.size == fresh.size else ""
-        return not own or own != tree.checksum(old.name, old.size, staged)
+    def _is_known(self, found: Entry, row: Row | None) -> bool:
+        # The removal of a lock changes the stamp, and so does a failed attempt.
+        unlocked = row and found.name in self._failed and (row.size, row.mtime) == (found.size, found.mtime_ns / 1e9)
+        return rules.is_superseded(row, row.stamp if row and unlocked else found.stamp, self._history)
+
+    def _keep(self, path: str, name: str, part: str) -> None:
+        try:
+            self.shelves.keep(path, name, part)
+        except OSError:
+            if part == ASIDE:
+                raise
 
     @contextmanager
     def _changing(self, name: str) -> Iterator[str]:
         """Yield the path of a name. Its folder keeps the time that it has got from the source."""
-        is_root = name in self._copy.scope.roots
-        with tree.reach(name, create=0o755 if is_root else 0) as path:
+        with tree.reach(name) as path:
             before = os.stat(parent_of(path))
             yield path
-            if not is_root:
-                os.utime(parent_of(path), ns=(before.st_atime_ns, before.st_mtime_ns))
+            if name not in self._copy.scope.roots:
+                with suppress(PermissionError):  # The folder is locked.
+                    os.utime(parent_of(path), ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
 def set_time(entry: Entry) -> None:
@@ -139,25 +200,39 @@ def cut_to(entry: Entry, staged: str, checksum: str) -> bool:
     return True
 
 
-def _make_like(model: str, entry: Entry) -> None:
+def _has_all_of(fresh: Entry, old: Entry, staged: str) -> bool:
+    """Return whether a received file is equal to the present one, or has only grown."""
+    if tree.LINK in (old.kind, fresh.kind):
+        return (old.kind, old.traits) == (fresh.kind, fresh.traits)
+    own = holes.digest(old.name, old.size) if old.size <= fresh.size else ""
+    return bool(own) and own == holes.digest(old.name, old.size, staged)
+
+
+def _make_parents(name: str, staged: str) -> None:
+    """Make the missing folders above a root. rsync has sent the source's, because they are part of the path."""
+    if (parent := parent_of(name)) != "/" and tree.look(parent) is None:
+        _make_parents(parent, staged)
+        with tree.reach(parent, below=staged) as model:
+            _make_like(model, parent)
+        flush([parent, parent_of(parent)])
+
+
+def _make_like(model: str, name: str) -> None:
     """Give a folder what rsync has given to its model."""
     given, attributes = os.lstat(model), tree.attributes(model)
-    with tree.reach(entry.name) as place, suppress(FileExistsError):
+    with tree.reach(name) as place, suppress(FileExistsError):
         os.mkdir(place, 0o700)
-    with tree.folder(entry.name) as path:
-        os.chown(path, given.st_uid, given.st_gid)
-        for name in tree.attributes(f"{path}/.").keys() - {*attributes, "security.selinux"}:
-            os.removexattr(path, name)
-        for name, value in attributes.items():
-            os.setxattr(path, name, value)
-        os.chmod(path, stat.S_IMODE(given.st_mode))
-    set_time(entry)
+    with tree.folder(name) as path:
+        shelves.give_rights(path, given.st_uid, given.st_gid, given.st_mode, attributes)
 
 
-def _flush(names: Collection[str], below: str = "/") -> None:
+def flush(names: Collection[str], below: str = "/") -> None:
+    """Bring files and folders to the disk."""
     flushed = set()
     for name in names:
         with suppress(*tree.ABSENT), tree.reach(name, below=below) as path:
+            if os.path.islink(path):  # It has taken the place of a folder.
+                continue
             descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
             try:
                 if len(names) <= FLUSH_EACH:

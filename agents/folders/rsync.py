@@ -45,14 +45,18 @@ def send(link: Link, names: Iterable[str]) -> str:
             return _complaint(process, errors)
 
 
-def receive(link: Link, into: str) -> str:
-    """Receive files below a folder. The present ones are only read, so that just their changes have to travel."""
+def receive(link: Link, into: str, *, filled: bool = False) -> str:
+    """Receive files below a folder. The present ones are only read, so that just their changes have to travel.
+
+    `filled`: the folder has their content already, so only their attributes travel.
+    """
     if not _ABILITIES.fullmatch(abilities := link.receive()["abilities"]):
         raise ValueError(f"rsync's abilities are {abilities!r}; expected letters such as e.LsfxCIvu")
     with ExitStack() as stack:
         errors = stack.enter_context(os.fdopen(memory_file("rsync"), "w+b"))
         ours, theirs = map(stack.enter_context, socket.socketpair())
-        words = ("--server", _OPTIONS + abilities, "--copy-dest=/", ".", ".")
+        options = _OPTIONS.replace("I", "") if filled else _OPTIONS
+        words = ("--server", options + abilities, "--size-only" if filled else "--copy-dest=/", ".", ".")
         with _running(words, errors, stdin=theirs, stdout=theirs, cwd=into) as process:
             theirs.close()
             link.relay(ours.fileno(), stack.enter_context(ours.dup()))

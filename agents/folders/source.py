@@ -4,10 +4,13 @@ A connection is a series of rounds:
 
     spare    wishes: the names that it has found different
     source   the entries of the changed and wished names, and the next page of a full comparison
-    spare    fetches some of them with rsync, and hears which of those were written meanwhile. This can be repeated
-    source   the names that are gone, and the tick that the spare has reached
+    spare    fetches some of them with rsync, and hears which of those were written meanwhile. This can be repeated.
+             It can also ask whether a file was only renamed, or for the blocks of a sparse one
+    spare    the names that it could not place
+    source   the names that are gone, the tick that the spare has reached, and what it is still owed
 
-Deletions come last, so a renamed file is never missing. A file that is being written waits for a later round.
+A file that is being written waits for a later round. A name is deleted or replaced only after its content has arrived
+under its new name.
 """
 
 from __future__ import annotations
@@ -17,23 +20,24 @@ import signal
 import socket
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
-from agents.folders import rsync, tree
+from agents.folders import holes, outward, renames, rsync, tree
 from agents.folders.copy import Copy
 from agents.folders.journal import Change, Feed
-from agents.folders.link import BROKEN, VERSION, Certificates, Link
+from agents.folders.link import BROKEN, LEVEL, VERSION, Certificates, Link
 from agents.folders.rules import Progress
 from agents.folders.tree import Entry
+from agents.folders.words import MAX_LAG_S
 
 PAGE: Final = 2000
 IDLE_S: Final = 0.5
 GATHER_S: Final = 0.05
 OPEN_S: Final = 30.0
-"""A file that stays open, such as a log, is sent as it is after this time."""
+"""A file that stays open, such as a log, is sent as it is after this time. After twice as long, it is stuck."""
 WISHED_OPEN_S: Final = 3.0
 """The same for a file without which the spare is not complete."""
 QUIET_S, REMOVAL_S = 0.4, 5.0
@@ -46,7 +50,8 @@ _WISHED: Final = 0
 class Standing:
     """What a spare has confirmed. It has all files that were closed before `as_of`.
 
-    `heard`: when it has last got on. `restless`: a file that changes during each transfer.
+    `heard`: when it has last got on. `restless`: a file that changes during each transfer. `lacking`: the files that
+    it was known to lack while the service ran. A planned move has asked about them.
     """
 
     def __init__(self, now: float) -> None:
@@ -54,6 +59,7 @@ class Standing:
         self.tick: int | None = None
         self.link: Link | None = None
         self.busy, self.restless = False, ""
+        self.lacking: frozenset[str] = frozenset()
 
 
 class Source:
@@ -68,6 +74,7 @@ class Source:
         wake: Callable[[], None],
     ) -> None:
         self.copy, self.members, self.wake, self.final = copy, members, wake, False
+        self.max_lag_s: float = MAX_LAG_S
         self._listener, self._certificates = listener, certificates
         self._began = time.monotonic()
         self._spares: dict[str, Standing] = {}
@@ -84,6 +91,13 @@ class Source:
         for link, thread in self._serving.copy().items():
             link.cut()
             thread.join()
+
+    @property
+    def links(self) -> list[str]:
+        """The roots that have become links."""
+        with suppress(OSError):
+            return [each.name for each in map(tree.look, self.copy.scope.roots) if each and each.kind == tree.LINK]
+        return []
 
     def standing(self, node: str) -> Standing:
         return self._spares.setdefault(node, Standing(self._began))
@@ -113,7 +127,7 @@ class Source:
                 if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
                     raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
                 with self.copy.journal.feed() as feed:
-                    _Session(self, link, feed, standing).run()
+                    _Session(self, link, feed, standing, modern="level" in hello).run()
             except BROKEN as error:
                 standing.busy = False
                 link.send(refused=f"on the primary: {error}")
@@ -121,7 +135,8 @@ class Source:
 
 
 class _Session:
-    def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing) -> None:
+    def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing, *, modern: bool) -> None:
+        self._modern = modern
         self._source, self._link, self._feed, self._standing = source, link, feed, standing
         self._copy, self._journal, self._scope = source.copy, source.copy.journal, source.copy.scope
         self._term = source.copy.term
@@ -131,16 +146,26 @@ class _Session:
         """The feed does not have all that the spare lacks."""
         self._changes: dict[str, Change] = {}
         self._deferred: dict[str, Change] = {}
+        self._refused: dict[str, frozenset[str]] = {}
+        """The files that the spare could not place, with their origins."""
+        self._moved_open: set[str] = set()
+
+    @property
+    def _open_s(self) -> float:
+        return min(OPEN_S, self._source.max_lag_s / 2)
 
     def run(self) -> None:
         notes, standing = self._copy.notes, self._standing
-        self._link.send(term=self._term, position=notes.position[:3], history=notes.history)
+        self._link.send(term=self._term, position=notes.position[:3], history=notes.history, level=LEVEL)
         request = self._link.receive()
         while True:
             as_of, tick = self._round(request["wishes"])
             request = self._link.receive()
             standing.busy = False
-            if request["reached"] and tick is not None:
+            lacking = frozenset(request.get("lacking", ()))
+            if not self._source.final:
+                standing.lacking = lacking
+            if request["reached"] and tick is not None and lacking <= standing.lacking:
                 if self._catching_up or tick != standing.tick:
                     standing.heard = time.monotonic()
                 news = self._catching_up or (self._source.final and tick != standing.tick)
@@ -158,26 +183,110 @@ class _Session:
             self._feed.news.wait(GATHER_S if self._source.final and self._deferred else IDLE_S)
             time.sleep(GATHER_S)
         page, began = self._page(), time.monotonic()
-        (self._changes, tick), self._deferred = self._journal.take(self._feed), {}
-        found = {name: tree.look(name) for name in self._changes}
-        offered = {name: entry for name, entry in found.items() if entry and not self._waits(entry)}
-        moved = [name for name in offered if self._changes[name].moves_folder]
-        self._standing.busy = bool(offered or page)
-        again = (each for each in offered.values() if each.kind == tree.FILE and self._changes[each.name].deletes)
-        unpacked = any(each.mtime_ns < each.ctime_ns - 10**9 for each in again)
-        self._tell(entries=list(offered.values()), moved=moved, unpacked=unpacked, **page)
-        while names := self._link.receive()["fetch"]:
-            self._transfer([offered[name] for name in names])
-        gone = [name for name, entry in found.items() if entry is None and self._is_gone(name)]
+        (self._changes, tick), self._deferred, self._moved_open = self._journal.take(self._feed), {}, set()
+        found = {name: self._look(name) for name in self._changes}
+        offered = self._offer(found, page)
+        failed = self._answer(offered)
+        origins = self._origins()
+        self._refused = {name: origins.get(name, frozenset()) for name in failed}
+        owed = self._deferred.items()
+        stuck = {name for name, each in owed if found[name] and began - each.since > 2 * self._open_s}
+        gone = self._gone([name for name, entry in found.items() if entry is None], origins, stuck, bool(page))
         self._journal.put_back(self._feed, self._deferred)
-        overdue = (name for name, each in self._deferred.items() if found[name] and began - each.since > 2 * OPEN_S)
-        self._standing.restless = min(overdue, default="")
-        tick = min([tick, *(each.tick - 1 for each in self._deferred.values())])
-        unknown = self._feed.gap or (self._catching_up and (self._listing is not None or tick < _WISHED))
+        held = renames.with_folders(renames.former_names(origins, {*failed, *stuck})) & self._deferred.keys()
+        causes = dict.fromkeys(stuck, "it is rewritten all the time")
+        causes |= {name: "its former content has not arrived under its new name" for name in held if found[name]}
+        if not self._modern:  # Version 0.3.0 cannot tell that it lacks a file.
+            self._standing.restless, causes, held = min(stuck, default=""), {}, set()
+        tick = min([tick, *(each.tick - 1 for name, each in owed if name not in causes and name not in held)])
+        links = self._source.links
+        unknown = self._feed.gap or links or (self._catching_up and (self._listing is not None or tick < _WISHED))
         reached = None if unknown else max(tick, self._standing.tick or 0)
-        empty = [root for root in self._scope.roots if tree.is_empty(self._scope, root)]
-        self._tell(gone=gone, empty=empty, reached=reached, waited_s=began - asked)
+        self._tell(
+            gone=gone,
+            empty=[*(root for root in self._scope.roots if self._look(root) is None), *self._copy.covered],
+            links=links,
+            covered=sorted(self._copy.covered),
+            stuck=causes,
+            reached=reached,
+            waited_s=began - asked,
+            owed_s=max((began - each.since for _, each in owed), default=0),
+        )
         return began, reached
+
+    def _look(self, name: str) -> Entry | None:
+        """Return what a spare should have. A root that has become a link must not replace its files."""
+        entry = tree.look(name)
+        return None if entry and entry.kind == tree.LINK and name in self._scope.roots else entry
+
+    def _origins(self) -> dict[str, frozenset[str]]:
+        """Return the former names of all that has not arrived yet."""
+        found = dict(self._refused)
+        for name, change in (*self._changes.items(), *self._journal.peek(self._feed).items()):
+            if change.origins:
+                found[name] = found.get(name, frozenset()) | change.origins
+        return found
+
+    def _offer(self, found: Mapping[str, Entry | None], page: Mapping[str, Any]) -> dict[str, Entry]:
+        offered = {name: entry for name, entry in found.items() if entry and not self._waits(entry)}
+        origins = self._origins()
+        files = [name for name, entry in offered.items() if entry.kind != tree.FOLDER]
+        owed = renames.former_names(origins, {*self._deferred, *self._refused})
+        for name in (owed | renames.former_names(origins, files)) & offered.keys():
+            # The limit keeps a name from starving that is rotated in each round. Swapped names cannot wait at all.
+            patient = name in owed or time.monotonic() - self._changes[name].since < REMOVAL_S
+            if patient and name not in renames.former_names(origins, [name]):
+                self._deferred[name] = self._changes[name]
+                del offered[name]
+                if name not in owed:
+                    self._feed.news.set()
+        self._standing.busy = bool(offered or page)
+        moved = [name for name in offered if self._changes[name].moves_folder]
+        links = outward.targets(self._scope, (*offered.values(), *page.get("page", ())))
+        # Version 0.3.0 needs `unpacked`.
+        self._tell(entries=list(offered.values()), moved=moved, unpacked=False, outward=links, **page)
+        return offered
+
+    def _answer(self, offered: Mapping[str, Entry]) -> list[str]:
+        """Serve the requests of the spare. Return the names that it could not place."""
+        while True:
+            match self._link.receive():
+                case {"renamed": pairs}:
+                    self._tell(sums=self._sums(pairs, offered))
+                case {"sparse": name}:
+                    holes.send(self._link, offered[name])
+                case {"fetch": names} if names:
+                    self._transfer([offered[name] for name in names])
+                case last:
+                    return list(last.get("failed", ()))
+
+    def _sums(self, pairs: Mapping[str, str], offered: Mapping[str, Entry]) -> dict[str, str]:
+        """Return the digests of the files that the spare may take from their old names."""
+        origins, sums = self._origins(), {}
+        for name, old in pairs.items():
+            if self._scope.has(old) and (tree.look(old) is None or old in renames.former_names(origins, [name])):
+                sums[name] = holes.digest(name, offered[name].size)
+        self._journal.drain()
+        return {
+            name: each for name, each in sums.items() if each and not self._is_spoilt(offered[name], tree.look(name))
+        }
+
+    def _gone(
+        self, missing: Iterable[str], origins: Mapping[str, frozenset[str]], stuck: Collection[str], comparing: bool
+    ) -> list[str]:
+        """Return the missing names that the spare may delete now. The others wait."""
+        owed = {*self._deferred, *self._refused, *self._journal.peek(self._feed)}
+        held = renames.with_folders(renames.former_names(origins, owed))
+        # Nobody knows what was renamed while the spare was away.
+        wished = any(each.tick == _WISHED and name not in stuck for name, each in self._deferred.items())
+        unsure = self._feed.gap or (self._catching_up and (comparing or wished))
+        gone = []
+        for name in missing:
+            if unsure or name in held or self._is_unfinished(name):
+                self._deferred[name] = self._changes[name]
+            else:
+                gone.append(name)
+        return gone
 
     def _tell(self, **message: object) -> None:
         """Send what was read from the disk, unless the folders were swapped meanwhile."""
@@ -186,7 +295,7 @@ class _Session:
             raise OSError("a new term has begun")
         self._link.send(tick=self._journal.drain(), **message)
 
-    def _page(self) -> dict[str, object]:
+    def _page(self) -> dict[str, Any]:
         gap = self._feed.gap
         if gap:
             self._feed.gap, self._catching_up = False, True
@@ -211,21 +320,26 @@ class _Session:
 
     def _is_overdue(self, name: str) -> bool:
         change = self._changes[name]
-        limit_s = WISHED_OPEN_S if change.tick == _WISHED and self._catching_up else OPEN_S
-        return self._source.final or time.monotonic() - change.since > limit_s
+        limit_s = WISHED_OPEN_S if change.tick == _WISHED and self._catching_up else self._open_s
+        return self._source.final or name in self._moved_open or time.monotonic() - change.since > limit_s
 
     def _waits(self, entry: Entry) -> bool:
         name, change = entry.name, self._changes[entry.name]
         recent = entry.kind == tree.FILE and time.time() - entry.ctime_ns / 1e9 < OPEN_S
         if recent and not change.closed and not self._is_overdue(name) and _has_writer(name):
-            self._deferred[name] = change
+            if change.origins:  # The application looks for it at the new place from now on.
+                self._moved_open.add(name)
+            else:
+                self._deferred[name] = change
         return name in self._deferred
 
     def _transfer(self, entries: list[Entry]) -> None:
         # A busy log changes during each transfer. If its former content is still there, that part is whole.
         growing = (each for each in entries if each.kind == tree.FILE and self._is_overdue(each.name))
-        sums = {each.name: tree.checksum(each.name, each.size) for each in growing}
-        complaint = rsync.send(self._link, (each.name for each in entries))
+        sums = {each.name: tree.checksum(each.name, each.size) for each in growing if not holes.is_sparse(each)}
+        # rsync would send all holes of a sparse file that has another size by now.
+        sent = (each for each in entries if not (holes.is_sparse(each) and self._is_spoilt(each, tree.look(each.name))))
+        complaint = rsync.send(self._link, (each.name for each in sent))
         after = [tree.look(each.name) for each in entries]
         self._journal.drain()
         spoilt, grown = [], {}
@@ -251,14 +365,11 @@ class _Session:
     def _has_moved(self, name: str) -> bool:
         return any(each and each.moves_folder for each in map(self._feed.pending.get, self._scope.lineage(name)))
 
-    def _is_gone(self, name: str) -> bool:
-        """Return whether the spare may delete a missing file now. Its new name may be in a later round."""
-        now, change = time.monotonic(), self._changes[name]
+    def _is_unfinished(self, name: str) -> bool:
+        """Return whether a missing file waits for the rest of a removal, or for its next change."""
+        now = time.monotonic()
         unfinished = now - self._journal.last_removal < QUIET_S or name in self._feed.pending or self._has_moved(name)
-        patient = now - change.since < REMOVAL_S and not self._source.final
-        if (unfinished and patient) or self._feed.gap or (self._catching_up and self._listing is not None):
-            self._deferred[name] = change
-        return name not in self._deferred
+        return unfinished and now - self._changes[name].since < REMOVAL_S and not self._source.final
 
 
 def _has_writer(name: str) -> bool:

@@ -3,31 +3,29 @@
 from __future__ import annotations
 
 import errno
-import os
+import math
 import socket
+import ssl
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from itertools import islice
 from typing import Any, Final
 
-from agents.folders import placing, rsync, rules, shelves, tree
+from agents.folders import outward, placing, rules, shelves, tree
 from agents.folders.copy import Copy, row_for
-from agents.folders.link import BROKEN, VERSION, Certificates, Link
+from agents.folders.fetching import NO_ROOM, Fetcher
+from agents.folders.lacks import MAX_LACKING, REST, Failures
+from agents.folders.link import BROKEN, LEVEL, VERSION, Certificates, Link
 from agents.folders.placing import Placer
-from agents.folders.scope import order_of, parent_of
+from agents.folders.scope import is_within, order_of
 from agents.folders.tree import Entry
 
-BATCH_FILES, BATCH_BYTES = 2000, 64 << 20
-"""The most for one run of rsync. The disk needs room for a batch beside its former versions."""
 RETRY_S, MAX_RETRY_S = 0.25, 4.0
-REST: Final = 4
-"""After a failure on its disk, a spare rests for so many times as long as it had tried. That spares the source."""
 MAX_REST_S: Final = 60.0
-RESTORE_S: Final = 10.0
-"""For so long after a sign of a restore, deleted files are set aside. The backup may just be older than they are."""
+"""A spare whose disk is full rests like a file that has failed, up to this time."""
+_OF_THE_DISK: Final = (errno.EROFS, errno.EIO, errno.EUCLEAN)
 
 
 class InUse(OSError):
@@ -35,8 +33,9 @@ class InUse(OSError):
 
 
 class Spare:
-    """`as_of`: this node has all that the source had closed at that time. `withheld`: the names that it has not
-    deleted, because their root is empty on the source. `flaw`: something that has not arrived as it should.
+    """`as_of`: this node has all that the source had closed at that time, except for `lacking`. `withheld`: the names
+    that it has not deleted, because their folder is gone or hidden on the source. `flaw`: something that has not
+    arrived as it should.
 
     `user` says who works with the files here, if anybody does. It gets whether some were edited.
     """
@@ -55,6 +54,11 @@ class Spare:
         self.withheld: frozenset[str] = frozenset()
         self.withheld_roots: list[str] = []
         self.flaw = ""
+        self.failures = Failures()
+        self.unsent: dict[str, str] = {}
+        """What the source cannot send, with the cause."""
+        self.owed_since = math.inf
+        """The time of the oldest change that the source has put off."""
         self.entitled = False
         """The cluster counts on this copy."""
         self._certificates = certificates
@@ -66,8 +70,23 @@ class Spare:
     @property
     def is_full(self) -> bool:
         text = str(self.error)
-        signs = (os.strerror(errno.ENOSPC), os.strerror(errno.EDQUOT), f"[Errno {errno.ENOSPC}]", "disk is full")
-        return any(each in text for each in signs)
+        return any(each in text for each in (*NO_ROOM, f"[Errno {errno.ENOSPC}]", "disk is full"))
+
+    @property
+    def cannot_write(self) -> bool:
+        error = self.error
+        return isinstance(error, OSError) and not isinstance(error, ssl.SSLError) and error.errno in _OF_THE_DISK
+
+    @property
+    def lacking(self) -> dict[str, str]:
+        """The files that a failover would lack for a lasting cause, with that cause."""
+        return {name: each.cause for name, each in self.failures.files.copy().items()} | self.unsent
+
+    @property
+    def complete_at(self) -> float | None:
+        """The time of the oldest change that is still owed. Without one, that of the last round."""
+        failed = (each.since for each in self.failures.files.copy().values())
+        return None if self.as_of is None else min(self.as_of, self.owed_since, *failed)
 
     def close(self) -> None:
         """Return when no more files change."""
@@ -107,7 +126,7 @@ class Spare:
             except OSError as error:
                 raise OSError(f"no connection to TCP port {port} of {self.source}: {error.strerror or error}") from None
             link.identify([self.source])
-            link.send(version=VERSION, scope=self.copy.scope.digest)
+            link.send(version=VERSION, scope=self.copy.scope.digest, level=LEVEL)
             session = _Session(self, link, link.receive())
             self.copy.note(following=True)
             while not self._closed.is_set():
@@ -126,46 +145,82 @@ class _Session:
         self._reached = self._complete = False
         self._listing: Iterator[Entry] = iter(())
         self._next: Entry | None = None
-        self._wary_until = 0.0
+        self._modern = "level" in hello
+        self._links: set[str] = set()
+        """The roots that have become links on the source."""
+        self._outward: dict[str, str] = {}
+        self._kept: set[str] | None = None
         self._cramped: shelves.NoRoom | None = None
 
     def round(self) -> None:
-        spare, copy, began = self._spare, self._copy, time.monotonic()
-        self._link.send(wishes=sorted(self._wishes), reached=self._reached)
+        spare, began = self._spare, time.monotonic()
+        self._wishes |= spare.failures.due(began) - self._asked
+        lacking = [*spare.lacking, *spare.withheld_roots]
+        self._link.send(wishes=sorted(self._wishes), reached=self._reached, lacking=lacking)
         self._asked, self._wishes = self._asked | self._wishes, set()
         offer = self._link.receive()
         spare.check_unused()
-        placer = Placer(copy, self._term, self._history)
-        entries = sorted(self._entries(offer["entries"]), key=lambda each: order_of(each.name))
+        placer, since = Placer(self._copy, self._term, self._history, spare.failures.files), spare.as_of or began
+        entries = self._take(offer, placer, min(since, spare.owed_since))
+        self._link.send(fetch=[], failed=list(spare.failures.files))
+        end = self._link.receive()
+        self._links = set(end.get("links", self._links))
+        self._delete(self._checked(end["gone"]), end, placer, since)
+        if self._cramped and end["reached"] is not None and "page" not in offer:
+            raise self._cramped
+        self._asked.difference_update(end["gone"], (each.name for each in entries))
+        self._note_unsent(offer, end)
+        spare.owed_since = began + end["waited_s"] - end["owed_s"] if end.get("owed_s") else math.inf
+        self._conclude(end, began)
+
+    def _take(self, offer: dict[str, Any], placer: Placer, since: float) -> list[Entry]:
+        """Get what the source offers, and return its entries."""
+        spare, entries = self._spare, sorted(self._entries(offer["entries"]), key=lambda each: order_of(each.name))
         if "page" in offer:
             self._compare(offer)
         self._wishes.update(name for top in self._checked(offer["moved"]) for _, name in tree.paths(self._scope, top))
         self._wishes.difference_update(each.name for each in entries)
-        for shelf, batch in _batches(filter(self._needs_transfer, entries), placer):
-            try:
-                self._fetch(batch, shelf, placer)
-            except shelves.NoRoom as error:
-                if spare.entitled:  # It must not delete a file whose new name does not fit.
-                    raise
-                spare.error = self._cramped = error  # The deletions may make the room.
+        for root in (each for each in entries if each.name in self._scope.roots):  # Version 0.3.0 offers such a link.
+            (self._links.add if root.kind == tree.LINK else self._links.discard)(root.name)
+        fetcher = Fetcher(
+            self._copy, self._link, placer, spare.failures, spare.check_unused, modern=self._modern, since=since
+        )
+        fetcher.fetch([each for each in entries if each.name not in self._links])
+        self._wishes |= fetcher.wishes
+        spare.flaw = fetcher.flaw or spare.flaw
+        if fetcher.cramped:
+            if spare.entitled:  # It must not delete a file whose new name does not fit.
+                raise fetcher.cramped
+            spare.error = self._cramped = fetcher.cramped  # The deletions may make the room.
         if entries:
             spare.withheld -= {each.name for each in entries}
-        self._link.send(fetch=[])
-        end = self._link.receive()
-        if offer["unpacked"] or placer.set_back:
-            self._wary_until = time.monotonic() + RESTORE_S
-        self._delete(self._checked(end["gone"]), end["empty"], placer)
-        if self._cramped and end["reached"] is not None and "page" not in offer:
-            raise self._cramped
-        self._asked.difference_update(end["gone"], (each.name for each in entries))
-        self._reached = end["reached"] is not None and not (self._wishes or self._cramped)
+        return entries
+
+    def _note_unsent(self, offer: dict[str, Any], end: dict[str, Any]) -> None:
+        answered = {*end["gone"], *(each[0] for each in offer["entries"])}
+        links = {name: target for name, target in self._outward.items() if name not in answered and tree.look(name)}
+        links |= offer.get("outward", {})
+        self._outward = {name: target for name, target in links.items() if not outward.has_files(target)}
+        self._spare.unsent = {
+            **{name: f"it leads to {target}, which is not copied" for name, target in self._outward.items()},
+            **dict.fromkeys(end.get("covered", ()), "a mount hides its files on the primary"),
+            **dict.fromkeys(self._links, "it has become a link on the primary, and links are never followed"),
+            **end.get("stuck", {}),
+        }
+
+    def _conclude(self, end: dict[str, Any], began: float) -> None:
+        spare, copy, failed = self._spare, self._copy, self._spare.failures.files
+        hindered = self._wishes or self._cramped or self._links or len(failed) > MAX_LACKING
+        self._reached = end["reached"] is not None and not hindered
         with copy.lock:
             if end["reached"] is not None:
-                edited = copy.edits.keys() - self._asked - spare.withheld
+                edited = copy.edits.keys() - self._asked - spare.withheld - failed.keys()
                 self._wishes.update(*(self._scope.lineage(name)[:2] for name in edited))
             self._reached &= self._complete or not self._wishes
         if self._reached:
-            history = rules.extended(self._history, self._term, end["reached"])
+            # As a source, this node must not claim that it has had a version which it lacks.
+            whole = not failed and not end.get("stuck")
+            history = rules.extended(self._history, self._term, end["reached"]) if whole else copy.notes.history
             position = [*self._position, end["reached"]]
             copy.note(scope=self._scope.digest, position=position, history=history, leading=False, led=False)
             if not self._complete:
@@ -200,68 +255,33 @@ class _Session:
             elif row is None or row.term != self._term:
                 rows[mine.name] = row_for(mine, self._term, offer["tick"], theirs.version)
         self._wishes.update(own)
+        # A former source, or a person, may have written these files without a flush.
+        placing.flush([name for name, row in rows.items() if row.size])
         self._copy.received(rows)
 
-    def _needs_transfer(self, entry: Entry) -> bool:
-        """Return False for a folder of which only the time has changed, and set that."""
-        own = tree.look(entry.name) if entry.kind == tree.FOLDER else None
-        if own is None or own.rights != entry.rights or entry.name in self._copy.edits:
-            return True
-        placing.set_time(entry)
-        return False
+    def _delete(self, gone: list[str], end: dict[str, Any], placer: Placer, since: float) -> None:
+        spare, copy, hidden = self._spare, self._copy, {*self._links, *end.get("covered", ())}
+        # In a new era, an operator has chosen the source as it is.
+        missing = set(end["empty"]) - hidden if copy.notes.era == self._position[0] else set()
 
-    def _fetch(self, batch: list[Entry], shelf: str, placer: Placer) -> None:
-        with shelves.incoming(shelf, sum(each.size for each in batch)) as staged:
-            self._link.send(fetch=[each.name for each in batch])
-            complaint, verdict = rsync.receive(self._link, staged), self._link.receive()
-            complaint = complaint if complaint.startswith("rsync:") else verdict["complaint"] or complaint
-            spoilt, grown = set(verdict["spoilt"]), verdict["grown"]
-            torn = {e.name for e in batch if e.name in grown and not placing.cut_to(e, staged, grown[e.name])}
-            whole = [each for each in batch if each.name not in spoilt and each.name not in torn]
-            self._spare.check_unused()
-            failed = placer.install(whole, staged, verdict["tick"])
-            if not spoilt and (missing := [name for name in failed if tree.look(name, staged) is None]):
-                raise OSError(complaint or f"{missing[0]} has not arrived")
-        self._wishes.update(torn, *map(self._scope.lineage, failed))
-        if placer.strangers:
-            self._spare.flaw = f"lacks {' and '.join(sorted(placer.strangers))}, so some files have a wrong owner"
-        elif complaint and not spoilt:
-            self._spare.flaw = f"has not got all attributes of a file: {complaint}"
+        def is_kept(name: str) -> bool:
+            return any(is_within(name, each) for each in (*hidden, *missing))
 
-    def _delete(self, gone: list[str], empty: list[str], placer: Placer) -> None:
-        spare, copy = self._spare, self._copy
         for root in set(map(self._scope.root_of, gone)):
             spare.check_unused()
             names = {name for name in gone if self._scope.root_of(name) == root}
             tops = (name for name in names if names.isdisjoint(self._scope.lineage(name)[1:]))
             present = {each.name: each for top in tops for each in tree.walk(self._scope, top)}
-            files = [name for name, each in present.items() if each.kind != tree.FOLDER]
             copy.received(dict.fromkeys(names - present.keys()))
-            # In a new era, an operator has chosen the source as it is.
-            if root in empty and copy.notes.era == self._position[0] and any(map(copy.ledger.row, files)):
-                spare.withheld |= set(present)
-                # No history covers a row without a term. So these files are set aside if they ever have to go.
-                copy.ledger.write([(name, row._replace(term="")) for name in files if (row := copy.ledger.row(name))])
-                continue
-            counted = islice(copy.ledger.names(root), 2 * len(present))
-            most = len(files) >= rules.MANY and sum(1 for _ in counted) < 2 * len(present)
-            placer.remove(list(present.values()), suspect=most or time.monotonic() < self._wary_until)
-            spare.withheld -= {*names, *present}
-        if gone or not set(spare.withheld_roots) <= set(empty):
-            spare.withheld_roots = sorted(set(map(self._scope.root_of, spare.withheld)))
-            self._wishes |= {name for name in spare.withheld if self._scope.root_of(name) not in empty} - self._asked
-
-
-def _batches(entries: Iterable[Entry], placer: Placer) -> Iterator[tuple[str, list[Entry]]]:
-    """Split entries into runs for one shelf each, and keep their order."""
-    shelf, size = "", 0
-    batch: list[Entry] = []
-    for entry in entries:
-        own = placer.shelves.of(entry.name if entry.kind == tree.FOLDER else parent_of(entry.name))
-        if batch and (own != shelf or len(batch) >= BATCH_FILES or size + entry.size > BATCH_BYTES):
-            yield shelf, batch
-            batch, size = [], 0
-        batch.append(entry)
-        shelf, size = own, size + entry.size
-    if batch:
-        yield shelf, batch
+            kept = set(filter(is_kept, present))
+            if not any(present[name].kind != tree.FOLDER and copy.ledger.row(name) for name in kept):
+                kept = set()
+            causes = placer.remove([each for name, each in present.items() if name not in kept])
+            spare.withheld = (spare.withheld - {*names, *present}) | kept
+            spare.failures.forget({*names, *present} - causes.keys())
+            for name, cause in causes.items():
+                spare.failures.add(name, f"it cannot be deleted: {cause}", since, time.monotonic())
+        if gone or hidden | missing != self._kept:
+            self._kept = hidden | missing
+            spare.withheld_roots = sorted(missing.intersection(map(self._scope.root_of, spare.withheld)))
+            self._wishes |= {name for name in spare.withheld if not is_kept(name)} - self._asked

@@ -25,6 +25,8 @@ FILE, FOLDER, LINK = "file", "folder", "link"
 ABSENT: Final = (FileNotFoundError, NotADirectoryError)
 NAMES_S: Final = 10
 """Time for which the name of a user is remembered."""
+DYNAMIC_IDS: Final = range(61184, 65520)
+DISK_BLOCK: Final = 4096
 _KINDS: Final = {stat.S_IFREG: FILE, stat.S_IFDIR: FOLDER, stat.S_IFLNK: LINK}
 _FOLDER_ONLY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 _ACL_USER, _ACL_GROUP = 2, 8
@@ -32,7 +34,7 @@ _BLOCK: Final = 1 << 20
 
 
 class Entry(NamedTuple):
-    """`traits`: mode, extended attributes and a link's target. Only `inode` and `ctime_ns` differ between nodes."""
+    """`traits`: mode, extended attributes and a link's target. Only the last three fields differ between nodes."""
 
     name: str
     kind: str
@@ -43,6 +45,14 @@ class Entry(NamedTuple):
     traits: str
     inode: int
     ctime_ns: int
+    blocks: int | None = None
+    """Version 0.3.0 does not send them."""
+
+    @property
+    def room(self) -> int:
+        """The bytes that a copy takes on a disk. Holes take none."""
+        whole = -(-self.size // DISK_BLOCK) * DISK_BLOCK
+        return whole if self.blocks is None else min(whole, max(self.blocks * 512, DISK_BLOCK))
 
     @property
     def rights(self) -> str:
@@ -127,7 +137,9 @@ def entry_at(path: str, name: str) -> Entry | None:
     traits = f"{stat.S_IMODE(found.st_mode):o}" + (f"-{hashlib.sha256(more).hexdigest()[:16]}" if more else "")
     owner, group = _name(_ACL_USER, found.st_uid), _name(_ACL_GROUP, found.st_gid)
     size = found.st_size if kind == FILE else 0
-    return Entry(name, kind, size, found.st_mtime_ns, owner, group, traits, found.st_ino, found.st_ctime_ns)
+    return Entry(
+        name, kind, size, found.st_mtime_ns, owner, group, traits, found.st_ino, found.st_ctime_ns, found.st_blocks
+    )
 
 
 def paths(scope: Scope, top: str = "", entering: Callable[[str, str], None] | None = None) -> Iterator[tuple[str, str]]:
@@ -191,6 +203,11 @@ def checksum(name: str, size: int, below: str = "/") -> str:
     return "" if size else digest.hexdigest()
 
 
+def cause_of(error: Exception) -> str:
+    """Return the text of an error without its path, which leads through /proc and means nothing to a person."""
+    return getattr(error, "strerror", None) or str(error)
+
+
 def attributes(path: str) -> dict[str, bytes]:
     """Return the extended attributes, which include the ACLs."""
     try:
@@ -232,6 +249,10 @@ def _name(tag: int, number: int) -> str:
 
 @lru_cache(maxsize=4096)
 def _looked_up(tag: int, number: int, _period: float) -> str:
+    # systemd names a DynamicUser= only while its unit runs, and adopts the number that it finds on the files.
+    with suppress(KeyError):
+        if number in DYNAMIC_IDS and pwd.getpwuid(number).pw_gecos == "Dynamic User":
+            return str(number)
     try:
         return pwd.getpwuid(number).pw_name if tag == _ACL_USER else grp.getgrgid(number).gr_name
     except KeyError:

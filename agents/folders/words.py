@@ -16,13 +16,15 @@ CONDITION: Final = "replication-{}"
 ASIDE: Final = "{}-kept"
 """The folders with files that only this node had."""
 WITHHELD: Final = "{}-withheld"
-"""The paths that are empty on the source, and that this spare has not emptied."""
+"""The paths that are gone on the source, and that this spare has not deleted."""
+LACKING: Final = "{}-lacking"
+"""The files that this spare cannot get."""
 TROUBLE: Final = "{}-trouble"
 """A sentence about something that is not copied as it should be."""
 RELOAD: Final = "{}-reload-failed"
 DIFFERENCES: Final = "{}-differences"
 """A sentence about the changes of other copies that keep this one from serving."""
-WARNINGS: Final = (ASIDE, WITHHELD, TROUBLE, RELOAD, DIFFERENCES)
+WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES)
 
 
 class Condition(StrEnum):
@@ -30,12 +32,14 @@ class Condition(StrEnum):
 
     ENTITLED = "entitled"
     LAGGING = "lagging"
+    PARTIAL = "partial"
     BEHIND = "behind"
     CHECKING = "checking"
     INCOMPLETE = "incomplete"
     OLD = "old"
     UNMOUNTED = "unmounted"
     FULL = "full"
+    UNWRITABLE = "unwritable"
     IN_USE = "in-use"
     UNINFORMED = "uninformed"
     OUTRANKED = "outranked"
@@ -45,12 +49,14 @@ class Condition(StrEnum):
 MEANINGS: Final = {
     Condition.ENTITLED: "follows the primary; a crash of the primary can lose the last files",
     Condition.LAGGING: f"is more than {FOLLOWS_S} s behind the primary",
+    Condition.PARTIAL: "differs from the primary in some files",
     Condition.BEHIND: "has not yet caught up with the primary",
     Condition.CHECKING: "still checks its files",
     Condition.INCOMPLETE: "has not had a complete copy yet",
     Condition.OLD: "has lost files, or has got older ones",
     Condition.UNMOUNTED: "lacks the file system of a folder",
     Condition.FULL: "has no room for the primary's files",
+    Condition.UNWRITABLE: "cannot write to the file system of a folder",
     Condition.IN_USE: "fetches no files, because its own are in use outside the cluster's control",
     Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
     Condition.OUTRANKED: "leaves the service to another copy",

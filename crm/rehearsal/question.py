@@ -7,6 +7,7 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from crm.policy.replicas import folders
 from crm.rehearsal import assumed
 from crm.rehearsal.play import Times, recorded
 from crm.rehearsal.run import Question
@@ -43,11 +44,14 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
 
 
 def _losses(target: Target) -> tuple[str, ...]:
-    return tuple(
-        f"{each.resource}: if {each.primary} crashes now, {each.node} can lack the files of the last {each.lag_s} s."
-        for each in replication.read(state_of(target), target.call("status"))
-        if each.primary and each.lag_s is not None
-    )
+    state, found = state_of(target), []
+    for each in (each for each in replication.read(state, target.call("status")) if each.primary):
+        crash = f"{each.resource}: if {each.primary} crashes now, {each.node}"
+        if each.lag_s is not None:
+            found.append(f"{crash} can lack the files of the last {each.lag_s} s.")
+        if difference := folders.difference(each.instance, state.nodes_by_name[each.node.lower()]):
+            found.append(f"{crash} {difference}.")
+    return tuple(found)
 
 
 def _tie_hosts(detail: Mapping[str, Any]) -> frozenset[str]:

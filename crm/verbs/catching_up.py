@@ -76,12 +76,10 @@ def _unconfirmed(target: Target, spares: Collection[tuple[Copies, list[Node]]]) 
         measured, texts = target.call("status").get("measurements", {}), []
         for data, node in ((data, node.name) for data, nodes in spares for node in nodes):
             last = measurement.parse(measured.get(data.name, {}).get(node, ""))
+            # A file that stays open is sent when the service has stopped.
+            lag_s = last and (last.lag_s if last.flow_s is None else last.flow_s)
             # Both times are from the spare's clock.
-            if (
-                not last
-                or last.lag_s is None
-                or last.at_s - last.lag_s < asked.setdefault((data.name, node), last.at_s)
-            ):
+            if not last or lag_s is None or last.at_s - lag_s < asked.setdefault((data.name, node), last.at_s):
                 texts.append(f"{data.clone.id}: {node} has not confirmed the latest files.")
         return " ".join(texts)
 

@@ -7,6 +7,8 @@ import os
 import socket
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -29,9 +31,12 @@ class Node:
         (self.disk / "etc").mkdir()
         self.boot()
 
-    def boot(self) -> None:
+    def boot(self, release: Path | None = None) -> None:
+        """`release`: a folder with the files of an earlier version."""
         inside = ("unshare", "-m", "sh", "-ec", 'mount --bind "$0" /mnt; exec "$@"', self.disk)
-        command = (*inside, sys.executable, "-X", "utf8", __file__, self.name, self._keys)
+        program = ("env", f"PYTHONPATH={release}", sys.executable) if release else (sys.executable,)
+        script = release / "tests/integration/folder_nodes.py" if release else __file__
+        command = (*inside, *program, "-X", "utf8", script, self.name, self._keys)
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def crash(self) -> None:
@@ -90,6 +95,28 @@ class Inside:
 
     def says(self, name: str) -> str:
         return str(getattr(self._role, name) or "")
+
+    def lacking(self) -> dict[str, str]:
+        assert isinstance(self._role, Spare)
+        return self._role.lacking
+
+    def lags(self) -> list[float]:
+        """Return the age of the oldest change that is owed, and that of the last round."""
+        assert isinstance(self._role, Spare) and self._role.complete_at and self._role.as_of
+        return [time.monotonic() - each for each in (self._role.complete_at, self._role.as_of)]
+
+    def limit_lag(self, max_lag_s: float) -> None:
+        assert isinstance(self._role, Source)
+        self._role.max_lag_s = max_lag_s
+
+    def mass_deletions(self) -> list[str]:
+        return [each.root for each in self._copy.mass_deletions]
+
+    def ground(self) -> str:
+        """Return what is wrong with the mounts."""
+        with suppress(OSError):
+            self._copy.settle()
+        return " ".join(self._copy.unmounted)
 
     def sh(self, script: str) -> str:
         return subprocess.check_output(["sh", "-ec", script], text=True, stdin=subprocess.DEVNULL)

@@ -55,11 +55,12 @@ def test_files_follow_a_switchover(shop: Shop) -> None:
 
 
 @pytest.mark.extended
-def test_a_switchover_brings_an_emptied_folder_back(shop: Shop) -> None:
+def test_a_switchover_brings_a_removed_folder_back(shop: Shop) -> None:
     primary, _ = shop.roles()
     shop.sh(primary, "rm -r /srv/shop")
     shop.until(primary, "crm status | grep folder-emptied")
-    shop.sh(primary, "crm resource switchover shop")
+    assert "still has the files of /srv/shop" in shop.sh(primary, "crm resource switchover shop 2>&1", None)
+    shop.sh(primary, "crm --force resource switchover shop")
     assert shop.sh(primary, "cat /srv/shop/first") == "first"
 
 
@@ -155,3 +156,56 @@ def test_the_recipe_renews_a_certificate(shop: Shop) -> None:
     shop.until("n2", asking := f"openssl s_client -connect {shop.ip(150)}:443 </dev/null | grep renewed")
     assert "renewed" in shop.sh("n1", f"crm resource switchover haproxy && {asking}")
     shop.sh("n1", "crm unprotect haproxy")
+
+
+@pytest.mark.extended
+@pytest.mark.needs("chattr")
+def test_a_locked_file_is_named_and_a_planned_move_asks(shop: Shop) -> None:
+    (primary, spare), file = shop.roles(), "/srv/shop/locked"
+    shop.sh(primary, f"echo one > {file}")
+    shop.until(spare, f"chattr +i {file}")
+    try:
+        shop.sh(primary, f"echo two > {file}")
+        shop.until(primary, f"crm status | tr -s '\\n ' ' ' | grep '{file} (Operation not permitted)'")
+        for command in (
+            "rehearse",
+            "resource switchover shop",
+            f"node standby {primary}",
+            f"resource move shop {spare}",
+        ):
+            assert file in shop.sh(primary, f"crm {command} 2>&1", None), command
+        assert shop.place("shop.service") == primary
+    finally:
+        shop.sh(spare, f"chattr -i {file}")
+    shop.until(spare, f"grep two {file}")
+
+
+@pytest.mark.extended
+def test_a_mass_deletion_is_an_event(shop: Shop) -> None:
+    primary, spare = shop.roles()
+    shop.sh(primary, "mkdir /srv/shop/cache; cd /srv/shop/cache; touch $(seq 100)")
+    shop.until(spare, "ls /srv/shop/cache/99")
+    shop.sh(primary, "rm -r /srv/shop/cache")
+    shop.until(primary, "crm events | grep 'mass deletion.*crm files restore shop --mass'")
+
+
+@pytest.mark.extended
+def test_work_by_hand_on_a_node_in_standby_counts(shop: Shop) -> None:
+    (primary, spare), crm = shop.roles(), "crm --force -w"
+    shop.sh(primary, f"{crm} resource stop shop-folders && {crm} node standby {primary}")
+    shop.sh(primary, f"touch /srv/shop/in-standby; {crm} resource start shop-folders", None)
+    shop.until(
+        spare, f"crm status | tr -s '\\n ' ' ' | grep '{primary} has the new or changed file /srv/shop/in-standby'"
+    )
+    assert not shop.places("shop.service")
+    shop.sh(spare, f"{crm} node online {primary}")
+    shop.until(spare, "ls /srv/shop/in-standby")
+
+
+@pytest.mark.extended
+def test_a_spare_that_has_served_by_hand_goes_on(shop: Shop) -> None:
+    _, spare = shop.roles()
+    shop.sh(spare, "crm --force -w resource stop shop-folders")
+    shop.sh(spare, "systemctl start shop; touch /srv/shop/served; systemctl stop shop")
+    shop.sh(spare, "crm --force -w resource start shop-folders", None)
+    assert shop.roles()[0] == spare and shop.sh(spare, "ls /srv/shop/served")

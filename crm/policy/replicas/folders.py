@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from agents.folders.words import CONDITION, MEANINGS, Condition
+from agents.folders.words import CONDITION, LACKING, MEANINGS, WITHHELD, Condition
 from crm.policy.replicas.postgresql import record_of
 from crm.policy.replicas.records import Progress, Reading
 
@@ -18,6 +18,10 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
     record, found = record_of(state, name), condition(name, node)
     if found in (None, Condition.CHECKING):
         return Reading(Progress.UNKNOWN, MEANINGS[Condition.CHECKING])
+    if found is Condition.PARTIAL:  # Waiting does not help, so a planned move asks.
+        return Reading(Progress.BEHIND, difference(name, node) or MEANINGS[found], unmeasured=True)
+    if found is Condition.BEHIND and record is not None and not record.primary:
+        return Reading(Progress.BEHIND, "waits until a source is chosen")
     if found is not Condition.ENTITLED:
         return Reading(Progress.BEHIND, MEANINGS[found])
     if record is None or node.name not in record.entitled:
@@ -28,6 +32,13 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
 def condition(name: str, node: Node) -> Condition | None:
     word = node.attributes.get(CONDITION.format(name))
     return next((each for each in Condition if each == word), None)
+
+
+def difference(name: str, node: Node) -> str:
+    """Return how a spare differs from the primary beyond its lag. The text continues a sentence about the node."""
+    lacking, withheld = (node.attributes.get(each.format(name)) for each in (LACKING, WITHHELD))
+    texts = (lacking and f"lacks the present state of {lacking}", withheld and f"still has the files of {withheld}")
+    return ", and ".join(filter(None, texts))
 
 
 def service_of(cib: _Element, clone: str) -> str:

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from agents.folders import words
 from agents.folders.words import Condition
-from agents.replicated.record import DOUBTFUL, PROPERTY
-from crm.cib.settings import Reader
 from crm.commands.switchover import Switchover
 from crm.policy.model import Node
-from crm.policy.replicas import folders, records
+from crm.policy.replicas import folders, lifetime, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.postgresql import record_of
 from crm.verbs.status.findings import Code
 from crm.verbs.status.remedy import Remedy, Step
+
+_CORRECT: Final = Step("Correct that, or leave these files out with --exclude. They are tried again by themselves.")
 
 
 def warnings(data: Copies) -> Iterator[tuple[Code, str, Remedy]]:
@@ -28,15 +29,15 @@ def warnings(data: Copies) -> Iterator[tuple[Code, str, Remedy]]:
         aside, withheld, trouble, reload = (node.attributes.get(each.format(data.name)) for each in names)
         if aside:
             reason = f"{node.name} had files that the primary lacks, or other versions. They are kept in {aside}"
-            yield Code.DATA_KEPT_ASIDE, reason, Step("Copy what you need to the primary, then delete them.")
+            yield Code.DATA_KEPT_ASIDE, reason, _deciding(data, node.name)
         if withheld:
             remedy = Remedy(
                 Step("To get them back", Switchover(data.clone.id, node.name)),
                 Step("To accept the loss", _choose(data, primary)),
             )
-            yield Code.FOLDER_EMPTIED, f"{withheld} is empty or gone on {primary}. {node.name} keeps its files", remedy
+            yield Code.FOLDER_EMPTIED, f"{withheld} is gone on {primary}. {node.name} keeps its files", remedy
         if trouble:
-            yield Code.FILES_NOT_COPIED, f"{node.name} {trouble}", Step("Correct that, or leave these files out.")
+            yield Code.FILES_NOT_COPIED, f"{node.name} {trouble}", _CORRECT
         if reload:
             remedy = Step("Correct the changed file. That reloads the service again.")
             yield Code.RELOAD_FAILED, f"the reload on {node.name} has failed: {reload}", remedy
@@ -47,6 +48,8 @@ def remedy_for(data: Copies, node: Node) -> Step:
     match folders.condition(data.name, node):
         case Condition.FULL:
             return Step(f"Make room on {node.name}. It catches up by itself.")
+        case Condition.UNWRITABLE:
+            return Step(f"Repair that file system on {node.name}, or mount it for writing. It catches up by itself.")
         case Condition.UNMOUNTED:
             text = f"Mount it on {node.name}. If it is gone for good, also from /etc/fstab"
             return Step(text, _choose(data, data.primaries[0].name))
@@ -54,6 +57,8 @@ def remedy_for(data: Copies, node: Node) -> Step:
             return Step(
                 f"What {node.name} writes will be set aside. To go on with its files instead", _choose(data, node.name)
             )
+    if difference := folders.difference(data.name, node):
+        return Step(f"{node.name} {difference}. Another finding has the cause.")
     port = data.parameters.get("port", words.PORT)
     return Step(f"check that {node.name} reaches TCP port {port} of the primary.", condition="If it does not catch up")
 
@@ -69,11 +74,10 @@ def without_source(data: Copies) -> str:
 
 
 def _last_primary(data: Copies) -> str:
-    if (record := record_of(data.state, data.name)) is None:
-        return "None is chosen"
-    if DOUBTFUL in Reader(data.state.cib, data.state.now).option(PROPERTY.format(data.name)).text.split():
-        return f"The restored configuration names {record.primary} as the primary, but there may have been a later one"
-    return f"{record.primary} was the last primary"
+    if doubt := lifetime.doubt(data.state.cib, data.name):
+        return doubt.rstrip(". ")
+    record = record_of(data.state, data.name)
+    return f"{record.primary} was the last primary" if record else "None is chosen"
 
 
 def choice(data: Copies) -> Step:
@@ -81,6 +85,18 @@ def choice(data: Copies) -> Step:
     return Step(text, _choose(data, "NODE"))
 
 
+def _deciding(data: Copies, node: str) -> Remedy:
+    service = _service(data)
+    return Remedy(
+        Step("To see them", f"crm files list {service}"),
+        Step("To put them back", f"crm files restore {service} --aside --node {node}"),
+        Step("To delete them", f"crm files discard {service} --aside --node {node}"),
+    )
+
+
 def _choose(data: Copies, node: str) -> str:
-    service = folders.service_of(data.state.cib, data.clone.id) or data.parameters.get("service", "SERVICE")
-    return f"crm protect {service} --source {node}"
+    return f"crm protect {_service(data)} --source {node}"
+
+
+def _service(data: Copies) -> str:
+    return folders.service_of(data.state.cib, data.clone.id) or data.parameters.get("service", "SERVICE")
