@@ -126,7 +126,7 @@ groups:
           runbook: "crm help {{ $labels.code }}"
 
       - alert: FencingAtRisk
-        expr: cluster:vigil_finding:problems{code=~"fence-device-failed|fence-device-disabled|node-not-fenceable"}
+        expr: cluster:vigil_finding:problems{code=~"fence-device-(failed|disabled|wrong)|node-not-fenceable"}
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -135,7 +135,7 @@ groups:
           runbook: "crm help {{ $labels.code }}"
 
       - alert: ReplicaAtRisk
-        expr: cluster:vigil_finding:problems{code=~"replica-.*|last-copy"}
+        expr: cluster:vigil_finding:problems{code=~"replica-.*|last-copy|database-disk"}
         for: 5m
         labels: {severity: warning}
         annotations:
