@@ -111,7 +111,7 @@ class Instance:
                 seen = server.look()
             note.rename(note.with_suffix(".used"))
         self._has_answered, self._starting_until_s = True, 0
-        self.lowered = settings.lowered(seen.values)
+        self.lowered = settings.lowered(seen.values, promoted=self.is_promoted)
         server.disks.look(seen.values["log_bin_basename"], seen.values["tmpdir"], writing=self.is_promoted)
         if not self.is_promoted:
             self._examine_standby(seen)
@@ -196,7 +196,8 @@ class Instance:
 
     def keep_settings(self, seen: Seen, *, maintenance: bool = False) -> None:
         """Set back what a person has changed. In maintenance: only what makes a standby a second writer."""
-        wrong = {} if maintenance else {name: settings.DURABLE[name] for name in self.lowered}
+        needed = settings.durable(promoted=self.is_promoted)
+        wrong = {} if maintenance else {name: needed[name] for name in self.lowered}
         if not self.is_promoted and not seen.is_on("read_only"):
             wrong["read_only"] = "1"
             self._server.session.end_clients()

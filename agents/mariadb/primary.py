@@ -14,7 +14,6 @@ from agents.mariadb.facts import Pulse
 from agents.mariadb.receipts import Commits, Receipts
 from agents.mariadb.server import Server
 from agents.mariadb.session import REPLICATION, Seen, SqlError
-from agents.mariadb.settings import FLUSH, FLUSH_TWICE
 from agents.mariadb.watch import Watch
 from agents.replicated import rules
 from agents.replicated.cluster import Cluster, View
@@ -58,7 +57,7 @@ class Primary:
         self._floor = NOWHERE
         self._written = 0
         self._changes: object = None
-        self._maintenance = self._ended_by_hand = self._flushes_twice = False
+        self._maintenance = self._ended_by_hand = False
         self._should_wait = bool(record.standbys) or self._mode is Mode.STRICT
         self._confirmed = ""
         self._inspected_s = self._swept_s = -INSPECT_S
@@ -98,8 +97,7 @@ class Primary:
         obeyed = Do.MARK in steps and not self._ended_by_hand and self._is_obeyed(view, seen, pulses)
         try:
             record = self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view, record)
-        finally:  # These have to go on while the cluster stores nothing.
-            self._guard_commits(seen)
+        finally:  # It has to go on while the cluster stores nothing.
             self.watch.work(seen, jammed=self._receipts.is_jammed)
         if self._mode is Mode.STRICT and not seen.is_waiting and not self._ended_by_hand:
             server.wait_for_standby()
@@ -123,18 +121,8 @@ class Primary:
         folder = self._server.folder
         if self.watch.probe.filters:
             folder.note_life(folder.life._replace(unlogged=True))
-        lowered = self.lowered or (self._maintenance and settings.lowered(seen.values))
+        lowered = self.lowered or (self._maintenance and settings.lowered(seen.values, promoted=True))
         folder.note_past(folder.notes.past._replace(doubtful=bool(self.tables or lowered)))
-
-    def _guard_commits(self, seen: Seen) -> None:
-        """Let commits reach the disk at once while no confirmation comes. KILL QUERY acknowledges such a commit."""
-        confirmed = seen.values["Rpl_semi_sync_master_yes_tx"]
-        waiting = seen.is_on("Rpl_semi_sync_master_wait_sessions")
-        unconfirmed = waiting and (confirmed == self._confirmed or self._flushes_twice)
-        self._confirmed = confirmed
-        if unconfirmed != self._flushes_twice and not (unconfirmed and self._maintenance):
-            self._server.set(**{FLUSH: FLUSH_TWICE if unconfirmed else self._server.usual_flush})
-            self._flushes_twice = unconfirmed
 
     def _admit(self, seen: Seen, *, refused: bool, copies: bool) -> None:
         """See to it that a standby gets a connection. In strict mode only it can end the commits that hold them all."""
@@ -187,6 +175,7 @@ class Primary:
         fit = self._receipts.fit(now_s, commits, following, {*self._waited.names, *record.standbys}, invited)
         if fit & {*invited} or not seen.is_waiting or commits.confirmed != self._confirmed:
             self._flowed_s = now_s
+        self._confirmed = commits.confirmed
         return {node: following[node].applied for node in fit}
 
     def _is_obeyed(self, view: View, seen: Seen, pulses: Mapping[str, Pulse]) -> bool:

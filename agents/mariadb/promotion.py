@@ -5,6 +5,7 @@ The promotion is noted as ended before `read_only` goes off. So an open one has 
 
 from __future__ import annotations
 
+from agents.mariadb import settings
 from agents.mariadb.instance import Instance
 from agents.mariadb.server import Server
 from agents.replicated.cluster import Cluster
@@ -42,7 +43,7 @@ class Promotion(Promoting):
         if self._waits:
             server.wait_for_standby()
         self._instance.promoted()
-        server.set(read_only=0)
+        server.set(**settings.OF_A_PRIMARY, read_only=0)
 
     def _succeeded(self, past: Past) -> Past | None:
         return past if self._server.folder.life.promoted else None

@@ -21,7 +21,7 @@ from agents.mariadb.options import Options
 from agents.mariadb.parameters import Parameters
 from agents.mariadb.relay import FLUSHED, RelayLog
 from agents.mariadb.session import KEEPER, REPLICATION, SET_UP, TOO_MANY_CONNECTIONS, Seen, Session, SqlError
-from agents.mariadb.settings import DURABLE, FLUSH, FLUSH_TWICE, MARKED_EVENTS, WAITING
+from agents.mariadb.settings import DURABLE, MARKED_EVENTS, WAITING
 from agents.replicated import files
 from agents.replicated.account import Account, privileged
 from agents.sdk import AgentFailure
@@ -119,7 +119,6 @@ class Server:
         first = given.notes_dir / "start.sql"
         files.write(first, ";\n".join((SET_UP, *self._account_statements(), theirs)))
         values = _FIXED | {
-            FLUSH: self.usual_flush,
             "datadir": folder.path,
             "socket": socket,
             "pid_file": given.notes_dir / "server.pid",
@@ -136,10 +135,6 @@ class Server:
         words = (options.program("mariadbd"), *options.files, *(f"--{name}={each}" for name, each in values.items()))
         with given.log_path.open("ab") as output:
             self._child = self.account.spawn(words, output, detached=True)
-
-    @property
-    def usual_flush(self) -> str:
-        return FLUSH_TWICE if self.options.values.get(FLUSH) == FLUSH_TWICE else DURABLE[FLUSH]
 
     def stop(self, within_s: float) -> None:
         """End the server. It is killed after this time."""

@@ -12,10 +12,10 @@ WAITING: Final = {
 }
 """With these, the server never gives up waiting for a standby, and shows nobody a commit that is not confirmed."""
 FLUSH: Final = "innodb_flush_log_at_trx_commit"
-FLUSH_TWICE: Final = "3"
-"""With this value of FLUSH, a crash recovery cannot mistake a finished commit for one that still waited."""
 DURABLE: Final = {"sync_binlog": "1", FLUSH: "1", "gtid_strict_mode": "1", "binlog_format": "ROW"}
 """The keeper sets these back."""
+OF_A_PRIMARY: Final = DURABLE | {FLUSH: "3"}
+"""With 3, InnoDB flushes the end of a commit, too. So a crash recovery takes back none of which a client was told."""
 MARKED_EVENTS: Final = "replicate_events_marked_for_skip"
 _DYNAMIC_FILTERS: Final = ("Do_DB", "Ignore_DB", "Do_Table", "Ignore_Table", "Wild_Do_Table", "Wild_Ignore_Table")
 _REPLICA_FILTERS: Final = (*_DYNAMIC_FILTERS, "Rewrite_DB", "Ignore_Server_Ids", "Do_Domain_Ids", "Ignore_Domain_Ids")
@@ -23,10 +23,14 @@ UNFILTERED: Final = {MARKED_EVENTS: "REPLICATE", **{f"replicate_{name.lower()}":
 """A standby sets these before it connects."""
 
 
-def lowered(values: Mapping[str, str]) -> dict[str, str]:
-    """Return the variables of DURABLE that have a weaker value, with that value."""
-    found = {name: values[name] for name, wanted in DURABLE.items() if values[name] != wanted}
-    return {name: value for name, value in found.items() if (name, value) != (FLUSH, FLUSH_TWICE)}
+def durable(*, promoted: bool) -> Mapping[str, str]:
+    return OF_A_PRIMARY if promoted else DURABLE
+
+
+def lowered(values: Mapping[str, str], *, promoted: bool = False) -> dict[str, str]:
+    """Return the variables that have a weaker value than the role needs, with that value."""
+    needed = durable(promoted=promoted)
+    return {name: values[name] for name in needed if values[name] not in (needed[name], OF_A_PRIMARY[name])}
 
 
 def replica_filters(values: Mapping[str, str], replica: Mapping[str, str]) -> dict[str, str]:

@@ -151,6 +151,7 @@ def test_a_commit_that_hangs_at_the_disk_is_no_fault_of_the_standby():
 def test_the_settings_that_break_the_promise_are_named():
     sound = {**settings.DURABLE, settings.FLUSH: "3", settings.MARKED_EVENTS: "REPLICATE"}
     assert settings.lowered(sound) == settings.replica_filters(sound, {}) == {}
+    assert settings.lowered(settings.DURABLE, promoted=True) == {settings.FLUSH: "1"}
     lowered = settings.lowered(sound | {settings.FLUSH: "2", "binlog_format": "MIXED"})
     assert settings.text_of(lowered) == "innodb_flush_log_at_trx_commit=2, binlog_format=MIXED"
     assert settings.replica_filters(sound, {"Replicate_Do_Domain_Ids": "3"}) == {"replicate_do_domain_ids": "3"}
