@@ -38,23 +38,20 @@ class Disks:
         self._tried = datadir
         self._refused: dict[Path, str] = {}
 
-    def look(self, binary_log: str, tmpdir: str = "", *, writing: bool = False) -> None:
-        """Look at the room. `writing`: also try a write, which shows quotas and disks that have failed or hang."""
+    def look(self, binary_log: str, tmpdir: str = "") -> None:
+        """Look at the room, and try a write. That also shows quotas and disks that have failed or hang."""
         if self._searched[0] != binary_log or time.monotonic() > self._searched[1] + SEARCH_S:
             self._searched, self._places = (binary_log, time.monotonic()), self._search(binary_log)
         self.vital = {each: _FULL for each in self._places if _lacks(each, FULL_BYTES)}
         temporary = (self._datadir / each for each in tmpdir.split(":") if each)
         self.other = {each: _FULL for each in temporary if _lacks(each, FULL_BYTES)}
-        if writing:
-            self._trial.repeat()
-            self.vital |= self._refused
-            if self._trial.running_s > self._hung_s:
-                self.vital[self._tried] = "the disk does not answer"
-        else:
-            self._refused = {}
+        self._trial.repeat()
+        self.vital = self._refused | self.vital
+        if self._trial.running_s > self._hung_s:
+            self.vital[self._tried] = "the disk does not answer"
 
     def obstacle(self, binary_log: str) -> str:
-        """Return why a start would fail for lack of room; empty if it would not."""
+        """Return why a start would fail at a disk; empty if it would not."""
         self.look(binary_log)
         return text_of(self.vital or ({self._datadir: _FULL} if _lacks(self._datadir, START_BYTES) else {}))
 

@@ -59,6 +59,11 @@ class Instance:
         """Whether nobody should count on this copy to say what it has."""
         return bool(self.failure) or self.copy.forgetful or not (self._should_run or self.copy.position)
 
+    @property
+    def is_started(self) -> bool:
+        """Whether this keeper runs a server. A former one may still be shutting down."""
+        return self._should_run
+
     def promoted(self) -> None:
         self.is_promoted, self._demoted, self.standby = True, False, Standby(self._server)
 
@@ -81,6 +86,7 @@ class Instance:
                 self.seen = self._see()
             elif not self.copying.doing:
                 self._examine_files()
+                self._server.disks.look(self._server.options.binary_log)
         except (AgentFailure, OSError) as error:
             self.failure = str(error)
             self._server.disconnect()
@@ -112,7 +118,7 @@ class Instance:
             note.rename(note.with_suffix(".used"))
         self._has_answered, self._starting_until_s = True, 0
         self.lowered = settings.lowered(seen.values, promoted=self.is_promoted)
-        server.disks.look(seen.values["log_bin_basename"], seen.values["tmpdir"], writing=self.is_promoted)
+        server.disks.look(seen.values["log_bin_basename"], seen.values["tmpdir"])
         if not self.is_promoted:
             self._examine_standby(seen)
         return seen
@@ -148,6 +154,7 @@ class Instance:
         sealed = life.sealed is not None and (not seen or seen.applied >= life.sealed)
         whole = sealed or bool(life.threads and seen) or bool(life.relay)
         copy = Copy(database, unwanted=unwanted or life.damaged, forgetful=not (led or whole), surplus=Surplus.UNKNOWN)
+        copy = copy._replace(full=bool(self._server.disks.vital))
         if seen is None:
             if self._demoted and life.sealed is not None:
                 copy = copy._replace(position=facts.position(life.sealed), received=life.sealed, drained=True)
@@ -178,7 +185,6 @@ class Instance:
             lagging=standby.lagging,
             spoilt=standby.spoilt,
             forgetful=copy.forgetful or (standby.spoilt and not led),
-            full=bool(self._server.disks.vital),
             unwanted=copy.unwanted or self._surplus is Surplus.COMMITTED or standby.stranded,
             surplus=self._surplus,
         )

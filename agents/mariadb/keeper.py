@@ -270,7 +270,9 @@ class Keeper(Keeping):
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         if seen is None:
             instance.start(known)
-            raise NotNow(instance.no_room) if instance.no_room else Replaying("MariaDB is starting")
+            if instance.is_started:
+                raise Replaying("MariaDB is starting")
+            raise NotNow(instance.no_room or "MariaDB is still shutting down")
         if rules.must_replay(instance.copy, chosen=chosen):
             standby = instance.standby
             instance.keep_settings(seen)  # This may go on for hours.

@@ -154,7 +154,11 @@ class Server:
         """Seal the copy if that is possible, and begin the shutdown. No commit is acknowledged after this."""
         deadline, promoted = time.monotonic() + within_s, self.folder.life.promoted
         try:
-            if self.is_ours(self.look()):
+            seen = self.look()
+            self.disks.look(seen.values["log_bin_basename"])
+            if self.disks.vital:  # Commits and the shutdown would wait for room.
+                self.signal(signal.SIGKILL)
+            elif self.is_ours(seen):
                 (self._seal_primary if promoted else self._seal_standby)(deadline)
         except (AgentFailure, OSError) as error:
             # A shutdown ends the waiting for a standby, and could acknowledge what none has.
