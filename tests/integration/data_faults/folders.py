@@ -29,7 +29,8 @@ QUEUE, LOGS = "/srv/queue", "/srv/logs"
 SERVER = f"{sys.executable} -I -S {Path(__file__).with_name('uploads.py')}"
 UNMIRRORED, SAVED = "$VIGIL_LAB_SHARED/unmirrored.crm", "$VIGIL_LAB_SHARED/saved.crm"
 JOBS = 20
-BY_HAND_WRITES = 5
+BY_HAND_FILES = 12
+"""On a spare without systemd, fewer than ten files count as stray edits."""
 ROTATE = f"""cd {LOGS}; exec 3>> app.log; seq 500 >&3; date +%N >> other.log; sleep 1
     [ ! -e app.log.2.gz ] || mv app.log.2.gz app.log.3.gz; [ ! -e app.log.1 ] || {{ gzip app.log.1; mv app.log.1.gz app.log.2.gz; }}
     mv app.log app.log.1; date +%N >&3; date +%N > app.log; cp other.log other.log.1; : > other.log; sleep 1; date +%N >&3"""
@@ -194,9 +195,9 @@ class FolderTrial(Trial):
     def _serve_by_hand(self, node: str) -> None:
         def serve() -> None:
             start = f"setsid {SERVER} uploads {WRITER} {FOLDER} >/dev/null 2>&1 & echo $! > /run/by-hand"
+            enough = len(self._on_disk(node)) + BY_HAND_FILES
             self._script(node, start)
-            for _ in range(BY_HAND_WRITES):
-                self._served()
+            await_none(self._site, Check.PLANNED, lambda: "" if len(self._on_disk(node)) > enough else "no uploads")
             self._script(node, f"kill $(cat /run/by-hand); rm {LOGS}/session*; echo > {LOGS}/session$(date +%N)")
 
         self._stop_all(serve)

@@ -125,6 +125,7 @@ BURDENED = (
     "shorten-promotion long-statement:{standby} wait:1 {loss}:0 served",
     "long-statement:{standby} wait:1 {loss}:0 wait:{later} {accident}:{standby}",
     "kill-commits {loss}:0 wait:{later}",
+    "kill-commits wait:{moment} {accident}:0 wait:{later}",
     "kill-commits power-cut boot:{any} wait:{later}",
     "fill-disk:0 wait:5 served",
     "fill-disk:{standby} wait:5 served",
