@@ -223,7 +223,7 @@ def test_a_check_that_keepalived_ignores_stops_the_change_and_disturbs_nothing(t
         before = alpha.type(look)
         assert "web fails" in site.refused("alpha", SWITCH)
         assert alpha.type(look) == before and site.holders(FIRST) == ["alpha"]
-        assert alpha.type("systemctl is-active vigild; systemctl is-enabled vigild; true") == "inactive\ndisabled\n"
+        assert alpha.type("systemctl is-active vigild || systemctl is-enabled vigild || true") == "inactive\ndisabled\n"
         alpha.type("ln -s true /usr/bin/missing")
         assert "VRRP stays on" in alpha.type(SWITCH)
 
