@@ -170,7 +170,8 @@ def test_a_mixed_pair_survives_faults_and_people(tmp_path: Path) -> None:
 
         site.cut("beta")
         site.expect(dict.fromkeys(ALL, "alpha"))
-        alpha.type(SWITCH)
+        # While the kernel remembers a neighbour that is off, its ports look like those behind a firewall.
+        alpha.type("ip neighbour flush all", SWITCH)
         assert "no other node takes" in site.refused("alpha", BACK)
         site.boot("beta")
         site.expect(USUAL | {VIRTUAL: "alpha"})
