@@ -27,6 +27,8 @@ REST_S: Final = 0.2
 LOOK_S: Final = 1.0
 BLIND_S: Final = 10.0
 """Time between two full comparisons while some folders cannot be watched."""
+START_S: Final = 30.0
+"""A new source puts a full comparison off for so long, because that would slow the start of the service down."""
 
 
 def row_for(entry: Entry, term: str, tick: int, origin: str = "") -> Row:
@@ -97,6 +99,7 @@ class Copy:
             trusted = (own or self.health in (Health.SOUND, Health.CRASHED)) and version[0] == self.notes.era
             self._begin_term(version, self.notes.history if trusted else {})
             self.evidence = Evidence(Health.SOUND)
+            self._compared = max(self._compared, time.monotonic() - max(0, self.compare_s - START_S))
             self._feed.news.set()
 
     def resign(self) -> None:
