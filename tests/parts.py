@@ -23,7 +23,7 @@ import suites
 LONG_FOLDERS = frozenset(("contracts", "integration", "properties", "simulation"))
 """The tests in these folders count as `long`, unless they are marked as `basic`."""
 PARTS = {"basic": {"basic"}, "ci": {"ci"}, "extended": {"extended"}, "rest": {"ci", "extended"}}
-SLOWEST_FILES = 20
+SLOWEST_FILES = 40
 _LEFT_OUT = pytest.StashKey[list[list[str]]]()
 """The needs of each test that `--part basic` has left out."""
 

@@ -25,7 +25,7 @@ from crm.lab import cluster
 from crm.shell.cluster import backup_file
 from crm.verbs import availability
 
-pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.integration]
+pytestmark = [pytest.mark.extended, pytest.mark.needs("namespaces"), pytest.mark.integration]
 
 SEED = int(os.environ.get("VIGIL_AVAILABILITY_SEED", "1"))
 ROUNDS = int(os.environ.get("VIGIL_AVAILABILITY_ROUNDS", "1"))

@@ -115,7 +115,14 @@ def revive(cluster: Cluster) -> bool:
     return all(cluster.online(name) == set(cluster.nodes) for name in cluster.nodes)
 
 
-@pytest.mark.parametrize(("nodes", "power", "seed"), [(2, False, 1), (2, True, 2), (3, True, 3)])
+@pytest.mark.parametrize(
+    ("nodes", "power", "seed"),
+    [
+        pytest.param(2, False, 1, marks=pytest.mark.extended),
+        pytest.param(2, True, 2, marks=pytest.mark.extended),
+        (3, True, 3),
+    ],
+)
 def test_random_deaths_under_load(tmp_path: Path, nodes: int, power: bool, seed: int) -> None:
     dice = random.Random(seed)
     with Cluster(tmp_path / "cluster", nodes) as cluster:

@@ -22,7 +22,7 @@ from exercises import audit, power_on, powered, settle
 from crm.lab import cluster
 from crm.lab.layout import TieBreaker, Timers
 
-pytestmark = pytest.mark.needs("namespaces")
+pytestmark = [pytest.mark.extended, pytest.mark.needs("namespaces")]
 
 SEED = int(os.environ.get("VIGIL_TEST_SEED", "20260"))
 TIMERS = Timers(keepalive_ms=400, warntime_ms=1200, deadtime_ms=2000, initdead_ms=6000)

@@ -115,6 +115,7 @@ def test_a_paused_node_is_replaced_and_claims_nothing_when_it_resumes(web: LabCl
         come_back(web, victim)
 
 
+@pytest.mark.extended
 def test_a_master_that_is_stopped_or_whose_messaging_is_killed_costs_the_other_no_quorum(make_lab: MakeLab) -> None:
     made = make_lab(tie_breaker=TieBreaker.QDISK)
     made.configure("property stonith-enabled=false\n")
@@ -133,6 +134,7 @@ def test_a_master_that_is_stopped_or_whose_messaging_is_killed_costs_the_other_n
     made.wait(lambda: views_of(made, first)[-1].startswith("n1 n2; quorate:"), "they do not find together")
 
 
+@pytest.mark.extended
 def test_without_fencing_the_node_that_lost_is_evicted_and_stands_alone_until_it_is_heard_again(
     make_lab: MakeLab,
 ) -> None:

@@ -77,6 +77,7 @@ def test_interleaving_is_seen_and_a_handover_is_not() -> None:
     assert not interleaved([1.0, 1.01, 3.0], [2.0])
 
 
+@pytest.mark.extended
 @pytest.mark.patient
 @pytest.mark.parametrize("role", ["vigild", "messaging", "crm", "web"])
 def test_killing_one_kind_of_process_ten_times_loses_nothing(web: LabCluster, role: str) -> None:

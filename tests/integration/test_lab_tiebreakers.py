@@ -247,6 +247,7 @@ def quorate(made: LabCluster, node: str) -> bool | None:
     return None
 
 
+@pytest.mark.extended
 def test_without_its_arbiter_no_half_goes_on_and_when_it_is_back_exactly_one_does(make_lab: MakeLab) -> None:
     made = make_lab(tie_breaker=TieBreaker.ARBITER)
     made.configure("property stonith-enabled=false\n")
@@ -271,6 +272,7 @@ def alone(made: LabCluster, node: str) -> bool:
     return len(views_of(made, node)[-1].split(";")[0].split()) == 1
 
 
+@pytest.mark.extended
 def test_a_stopped_node_costs_no_quorum_and_killed_messaging_costs_no_service(
     make_lab: MakeLab,
 ) -> None:

@@ -67,6 +67,7 @@ def test_each_rule_is_valid_documented_and_provoked_here() -> None:
     assert alerts == set(re.findall(r"(?m)^\| `(\w+)`", (SHIPPED / "../../docs/guide/monitoring.md").read_text()))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("severity", "firing"), [("error", 1), ("warning", 0)])
 def test_a_lost_quorum_is_critical_only_if_the_services_need_it(severity: str, firing: int, tmp_path: Path) -> None:
     values = {
@@ -110,6 +111,7 @@ class TestFaultsThatAreRepaired:
         yield labs[0]
         prometheus.is_quiet()
 
+    @pytest.mark.extended
     def test_a_service_fails_can_run_nowhere_and_is_stopped(self, lab: LabCluster, prometheus: Prometheus) -> None:
         sh(lab, lab.place("web"), "rm /run/web")
         prometheus.fires("ResourceFailed", cluster="main", subject="web")
@@ -121,6 +123,7 @@ class TestFaultsThatAreRepaired:
         prometheus.is_quiet()
         sh(lab, "n1", "crm configure delete nowhere; crm --wait resource start web")
 
+    @pytest.mark.extended
     def test_tickets(self, lab: LabCluster, labs: tuple[LabCluster, ...], prometheus: Prometheus) -> None:
         sh(labs[1], "n1", "crm --force site ticket grant T")
         prometheus.fires("TicketAtTwoSites", ticket="T")
@@ -129,6 +132,7 @@ class TestFaultsThatAreRepaired:
         prometheus.fires("TicketNowhere", ticket="T")
         sh(lab, "n1", "crm --force site ticket activate T")
 
+    @pytest.mark.extended
     def test_a_link_and_the_tie_breaker_fall_silent(self, lab: LabCluster, prometheus: Prometheus) -> None:
         file = lab.lab.config("n1")
         text = re.sub(r'addresses = \["([\d.]+):\d+"', r'\g<0>, "\1"', file.read_text())
@@ -145,6 +149,7 @@ class TestFaultsThatAreRepaired:
         assert quorum["needed_votes"] == 1 and re.search(r"Quorum: +1\n", sh(lab, "n1", "corosync-quorumtool -s"))
         prometheus.wait('max(ha_cluster_corosync_quorum_votes{type="quorum"}) == 1')
 
+    @pytest.mark.extended
     @pytest.mark.needs("redis-server", "ocf:heartbeat:redis")
     def test_a_standby_falls_behind_and_every_panel_has_data(self, lab: LabCluster, prometheus: Prometheus) -> None:
         for node in lab.lab.nodes:
@@ -166,6 +171,7 @@ class TestFaultsThatAreRepaired:
         sh(lab, "n1", "crm resource start web; crm --force --wait resource stop delays dbs")
 
 
+@pytest.mark.extended
 def test_a_cluster_falls_apart(make_lab: Callable[..., LabCluster], tmp_path: Path) -> None:
     timers = Timers(keepalive_ms=500, warntime_ms=2000, deadtime_ms=25_000, initdead_ms=30_000)
     lab = with_service(make_lab(timers=timers))

@@ -101,6 +101,7 @@ def room() -> Iterator[Room]:
             yield made
 
 
+@pytest.mark.extended
 def test_two_addresses_crosswise_with_a_checked_program(room: Room, tmp_path: Path) -> None:
     imported = room.take_over("addresses.md", tmp_path)
     room.begin(
@@ -164,6 +165,7 @@ http { access_log off; server { listen 80; location / { return 200 "sorry\\n"; }
 """
 
 
+@pytest.mark.extended
 def test_nginx_proxies_crosswise_whose_process_is_checked(room: Room, tmp_path: Path) -> None:
     room.write("/etc/nginx/nginx.conf", SORRY.replace("sorry", "proxy"))
     for node in room.lab.nodes:
@@ -244,6 +246,7 @@ def test_a_classic_setup_of_keepalived_moves_its_addresses(room: Room, tmp_path:
     room.wait(lambda: room.owned(addresses, set()), "they are back")
 
 
+@pytest.mark.extended
 def test_a_proxy_follows_the_running_services(room: Room) -> None:
     room.write("/etc/nginx/proxy.conf", block("follow-what-runs.md", "nginx"))
     room.write("/etc/nginx/upstreams.j2", block("follow-what-runs.md", "jinja"))
@@ -259,6 +262,7 @@ def test_a_proxy_follows_the_running_services(room: Room) -> None:
     room.wait(lambda: answering() == {"n1", "n2"}, "and again on both")
 
 
+@pytest.mark.extended
 def test_the_entry_to_a_kubernetes_control_plane(room: Room, tmp_path: Path) -> None:
     outside, api = room.outside, f"https://{FIRST}:6443/readyz"
     certificates.make_authority(tmp_path / "ca")
@@ -275,6 +279,7 @@ def test_the_entry_to_a_kubernetes_control_plane(room: Room, tmp_path: Path) -> 
     room.wait(lambda: outside.answers(api) == {"api1", "api3"}, "the entry is open again")
 
 
+@pytest.mark.extended
 def test_postgresql_with_a_standby(room: Room) -> None:
     page, lab = "pgsql.md", room.lab
     for node in lab.nodes:

@@ -77,6 +77,7 @@ def test_a_stopped_update_survives_a_power_cut_and_a_file_and_goes_on_elsewhere(
     assert (servers(made), status(made, "n1")["update"]) == (["n2"], None)
 
 
+@pytest.mark.extended
 def test_a_running_update_is_shown_and_cannot_be_resumed(made: LabCluster) -> None:
     ended = update(made, "n1", "n2", "--run", "crm status >seen; ! crm cluster update --resume 2>>seen")
     assert ended.returncode == 0, ended.stderr
@@ -84,6 +85,7 @@ def test_a_running_update_is_shown_and_cannot_be_resumed(made: LabCluster) -> No
     assert "A rolling update is at n2" in seen and "still runs on n1" in seen
 
 
+@pytest.mark.extended
 def test_a_killed_update_can_be_cancelled_and_its_node_stays_away(made: LabCluster) -> None:
     assert update(made, "n2", "n2", "--run", "kill -9 $PPID").returncode != 0
     assert "stays on standby" in update(made, "n1", "--cancel").stdout
@@ -92,6 +94,7 @@ def test_a_killed_update_can_be_cancelled_and_its_node_stays_away(made: LabClust
     assert servers(made) == ["n2"]
 
 
+@pytest.mark.extended
 def test_a_standby_that_an_administrator_sets_meanwhile_stays(made: LabCluster) -> None:
     ended = update(made, "n2", "n2", "--run", "crm node standby n2")
     assert ended.returncode == 0, ended.stderr
@@ -99,6 +102,7 @@ def test_a_standby_that_an_administrator_sets_meanwhile_stays(made: LabCluster) 
     made.crm("n1", "node", "online", "n2")
 
 
+@pytest.mark.extended
 def test_an_update_of_an_earlier_version_is_continued(made: LabCluster) -> None:
     place = made.lab.state_dir("n1") / rolling.PROGRESS
     rolling.write_progress(place, Progress(("n2",), "true", step=Step.RUN))

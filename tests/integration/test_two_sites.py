@@ -12,7 +12,7 @@ from test_recipes import SORRY, block, here
 from crm.lab import cluster
 from crm.lab.layout import TieBreaker
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "ocf:heartbeat:anything")]
+pytestmark = [pytest.mark.extended, pytest.mark.integration, pytest.mark.needs("namespaces", "ocf:heartbeat:anything")]
 
 PAGE = "two-sites.md"
 ONLY_ONE = """
