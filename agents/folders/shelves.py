@@ -52,7 +52,7 @@ _NOTES: Final = "mass"
 _PRIVATE: Final = 0o700
 _MINUTE, _HOUR = "%Y-%m-%dT%H%MZ", "%Y-%m-%d-%Hh"
 _BATCH: Final = re.compile(r"(?:(\d{4}-\d\d-\d\dT\d{4}Z)|(\d{4}-\d\d-\d\d-\d\dh))(?:-(\d+))?")
-_LOCAL: Final = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|bcachefs|jfs|tmpfs")
+_LOCAL: Final = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|bcachefs|jfs|tmpfs|overlay")
 """Shelves of former folders are sought on these file systems. A look at another one could hang."""
 
 

@@ -110,6 +110,9 @@ def read(target: Target, found: Mirror, wanted: Selection, limit: int | None = 0
             try:
                 answers[node] = _pages(target, resource, node, wanted, limit)
             except ApiError as error:
+                if error.code == errors.PERMISSION_DENIED:
+                    why = "Kept files are the application's data, so even their list needs that right"
+                    raise ApiError(error.code, f"{error.message}. {why}") from None
                 if error.code not in (errors.UNAVAILABLE, errors.TIMEOUT, errors.FAILED):
                     raise
                 unasked[node] = error.message

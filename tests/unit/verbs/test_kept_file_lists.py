@@ -1,0 +1,59 @@
+"""What `crm files` and the console make of the answers of several nodes."""
+
+import pytest
+
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.shell.commands.files import describe
+from crm.verbs import kept_files
+from crm.verbs.kept_files import Mirror, Selection
+
+SHOP = Mirror("shop", ("shop-files",), ("n1", "n2", "n3", "n4"), ("n1", "n2", "n3"), "n1", "n1")
+NONE = {"files": 0, "folders": 0, "bytes": 0}
+ROW = {"place": "bin", "why": "deleted", "kind": "file", "size": 1, "owner": "a:b", "mode": "0644", "kept": 60}
+
+
+class Nodes:
+    """Each node has so many files in its bin, and the end of its last mass deletion. A page has two rows."""
+
+    def __init__(self, **nodes):
+        self.nodes, self.orders = nodes, []
+
+    def call(self, method, /, **order):
+        if method != "files.list":
+            self.orders.append((method, order))
+            return {}
+        if isinstance(given := self.nodes[order["node"]], ApiError):
+            raise given
+        count, end_s = given
+        rows = [{**ROW, "path": f"/srv/{each}"} for each in range(count)][order["offset"] :][: min(2, order["limit"])]
+        masses = [{"root": "/srv", "since_s": end_s, "until_s": end_s, "files": count}] if end_s else []
+        totals = {"aside": NONE, "bin": {**NONE, "files": count}}
+        return {"known": count > 0, "listed": 7, "mass_deletions": masses, "rows": rows, **totals}
+
+
+def test_all_pages_are_read_and_nodes_that_cannot_answer_are_named():
+    old = ApiError(errors.UNAVAILABLE, "n3 runs an earlier version of Vigil")
+    kept = kept_files.read(Nodes(n1=(0, 0), n2=(5, 0), n3=old), SHOP, Selection(), None)
+    assert [row["path"] for row in kept.rows] == [f"/srv/{each}" for each in range(5)]
+    assert kept.unasked == {"n3": old.message, "n4": "n4 is offline"}
+    assert "  and 3 more; -n prints more, and a path selects some" in describe("shop", kept, kept.rows[:2], whole=True)
+
+
+def test_a_node_that_has_missed_the_last_mass_deletion_does_not_restore_an_earlier_one():
+    nodes, wanted = Nodes(n1=(3, 1000), n2=(5, 90_000), n3=(5, 90_002)), Selection(mass=True)
+    kept_files.restore(nodes, SHOP, wanted, kept_files.read(nodes, SHOP, wanted))
+    assert [(order["node"], order["holders"]) for _, order in nodes.orders] == [("n1", "n2 n3")]
+
+
+def test_without_a_primary_files_are_only_copied():
+    nodes, stopped = Nodes(n1=(0, 0), n2=(1, 0)), Mirror("shop", ("shop-files",), ("n1", "n2"), ("n1", "n2"))
+    kept = kept_files.read(nodes, stopped, Selection())
+    with pytest.raises(ApiError, match="has no primary"):
+        kept_files.restore(nodes, stopped, Selection(), kept)
+    assert kept_files.restore(nodes, stopped, Selection(), kept, to="/root/look") == {"node": "n2"}
+
+
+def test_a_refusal_is_an_error_and_not_an_empty_list():
+    with pytest.raises(ApiError, match="application's data"):
+        kept_files.read(Nodes(n1=ApiError(errors.PERMISSION_DENIED, "permission denied")), SHOP, Selection())
