@@ -94,3 +94,9 @@ def test_an_older_node_is_named() -> None:
     del nodes.files["n1"]
     with pytest.raises(WizardError, match="n1 cannot be asked"):
         nodes.protect(folders=SHOP)
+
+
+def test_the_folder_of_a_dynamic_user_is_replaced_by_its_real_path_in_all_options() -> None:
+    wish = FolderWish.of(["/var/lib/dyn", "/var/lib/dyn2"], exclude=["*.tmp", "/var/lib/dyn/cache"])
+    real = wish.leading_to({"/var/lib/dyn": "/var/lib/private/dyn"})
+    assert real == FolderWish(("/var/lib/private/dyn", "/var/lib/dyn2"), (), ("*.tmp", "/var/lib/private/dyn/cache"))
