@@ -243,6 +243,7 @@ def test_a_full_disk_and_an_unmounted_one_stop_only_the_spare(nodes: Nodes) -> N
     assert not (b.shop / "large").exists()
 
 
+@pytest.mark.extended
 def test_a_mass_deletion_is_told_once_and_a_rename_is_none(nodes: Nodes) -> None:
     a, b = nodes.a, nodes.b
     for step in ("mkdir cached; for i in $(seq 40); do echo $i > cached/$i; done", "mv cached other"):
@@ -255,6 +256,7 @@ def test_a_mass_deletion_is_told_once_and_a_rename_is_none(nodes: Nodes) -> None
 
 
 @pytest.mark.parametrize("away", [False, True])
+@pytest.mark.extended
 def test_a_renamed_folder_needs_no_room_for_a_second_copy(nodes: Nodes, away: bool) -> None:
     a, b = nodes.a, nodes.b
     b.do("sh", "mount -t tmpfs -o size=5m none /mnt/shop")
@@ -297,6 +299,7 @@ def test_an_old_name_stays_until_its_content_has_a_new_place(nodes: Nodes) -> No
     assert not b.shelved("aside")
 
 
+@pytest.mark.extended
 def test_the_lag_includes_a_file_that_stays_open(nodes: Nodes) -> None:
     a, b = nodes.a, nodes.b
     with (a.shop / "log").open("wb", buffering=0) as file:
@@ -306,6 +309,7 @@ def test_the_lag_includes_a_file_that_stays_open(nodes: Nodes) -> None:
     assert (b.shop / "log").read_text() == "line"
 
 
+@pytest.mark.extended
 def test_a_file_that_is_rewritten_all_the_time_is_named(nodes: Nodes) -> None:
     a, b = nodes.a, nodes.b
     a.do("limit_lag", 2)
@@ -356,6 +360,7 @@ def test_room_is_counted_in_blocks_and_a_file_that_does_not_fit_is_left_out(node
     until(lambda: not b.do("lacking"))
 
 
+@pytest.mark.extended
 def test_a_read_only_disk_is_told_from_a_broken_link(nodes: Nodes) -> None:
     a, b = nodes.a, nodes.b
     b.do("sh", "mount -t tmpfs none /mnt/shop")
@@ -384,6 +389,7 @@ def test_a_folder_that_became_a_link_is_named_and_replaces_nothing(nodes: Nodes)
     until(lambda: not differences(a, b) and not b.do("lacking"))
 
 
+@pytest.mark.extended
 def test_files_behind_a_link_are_named_until_the_spare_has_some(nodes: Nodes) -> None:
     a, b = nodes.a, nodes.b
     a.do("sh", "cd /mnt; mkdir big; touch big/file; ln -s ../big shop/uploads; ln -s /usr/share shop/library")
