@@ -85,7 +85,12 @@ class Folder(Notebook):
 
     def disk_problems(self) -> str:
         """Return the folders in which the server cannot write, each with the reason."""
-        return ", ".join(f"{each}: {problem}" for each in self.places() if (problem := aside.disk_problem(each)))
+        # This runs in each round. `places` would wait for a file system that a snapshot has frozen.
+        disks: dict[int, Path] = {}
+        for each in (self.path, self.path / "pg_wal", *self.path.glob("pg_tblspc/*")):
+            with suppress(OSError):
+                disks.setdefault(each.stat().st_dev, each.resolve())
+        return ", ".join(f"{each}: {problem}" for each in disks.values() if (problem := aside.disk_problem(each)))
 
     def has_unreplayed(self, position: Position, received: int) -> bool:
         """Return whether the WAL up to `received` has more than a fragment of a record beyond a position."""

@@ -253,7 +253,7 @@ def keep_slots(server: Server, allowed: Collection[str], needed: Collection[str]
 def keep_delayed_slots(server: Server, reserved: str) -> None:
     """Let a standby keep the WAL that its primary keeps for delayed copies. It may be their next primary."""
     wanted = dict(re.findall(r"(\S+)=([0-9A-F]+/[0-9A-F]+)?", reserved))
-    for node, slot in keep_slots(server, server.given.delays_ms, wanted).items():
+    for node, slot in keep_slots(server, wanted, wanted).items():
         if slot.oldest and slot.active == "f" and lsn_of(slot.oldest) < lsn_of(wanted.get(node, "")):
             server.query(
                 f"""SELECT pg_replication_slot_advance('{slot.name}', '{wanted[node]}')

@@ -306,8 +306,8 @@ class Server:
         return Connection(self._socket, settings | {"replication": "database"}, self.given.server_timeout)
 
     def begin_login(self, name: str) -> Connection:
-        """Return a connection that loads what a client's does. Its `rows` wait for the end of the login."""
-        own = {each: value for each, value in _SESSION.items() if not each.endswith("_preload_libraries")}
+        """Return a connection with a client's libraries and rights. Its `rows` wait for the end of the login."""
+        own = {each: value for each, value in _SESSION.items() if not each.endswith(("_libraries", "_read_only"))}
         settings = {"user": self.given.user, **own, "application_name": name}
         return Connection(self._socket, settings, self.given.server_timeout, patient=True)
 

@@ -18,7 +18,7 @@ from agents.sdk import AgentFailure
 
 LOOK_S: Final = 1.0
 PROBE_S: Final = 5.0
-"""Time between two probes that succeed."""
+"""Time between two probes."""
 _NAME: Final = "vigil probe"
 _NO_CONNECTION: Final = "all connections are in use"
 _HUNG_DISK: Final = "the disk of the WAL does not answer"
@@ -27,11 +27,16 @@ _LOOK: Final = f"""SELECT count(*) FILTER (WHERE NOT own)
         - coalesce(current_setting('reserved_connections', true)::int, 0),
     extract(epoch FROM max(now() - xact_start) FILTER (WHERE writes)),
     (array_agg('a transaction of ' || usename || ' in process ' || pid ORDER BY xact_start) FILTER (WHERE writes))[1],
-    max(wait_event_type || ' ' || wait_event) FILTER (WHERE own),
-    (SELECT setting::bool FROM pg_file_settings WHERE lower(name) = 'default_transaction_read_only' AND applied)
+    max(wait_event_type || ' ' || wait_event) FILTER (WHERE own)
     FROM pg_stat_activity, LATERAL (SELECT application_name = '{_NAME}' AS own) probe,
         LATERAL (SELECT backend_xid IS NOT NULL AND NOT own AS writes) client WHERE backend_type = 'client backend'"""
-_COMMIT: Final = "SET synchronous_commit = on; SELECT FROM pg_authid WHERE rolname = '{}' FOR KEY SHARE"
+_READ_ONLY: Final = """SELECT name || ' is on' FROM pg_settings
+    WHERE name = 'default_transaction_read_only' AND setting = 'on'
+    AND source IN ('configuration file', 'command line')"""
+_COMMIT: Final = """BEGIN READ WRITE; SET LOCAL synchronous_commit = on;
+    SELECT FROM pg_authid WHERE rolname = '{}' FOR KEY SHARE; COMMIT"""
+_HARMLESS: Final = ("28", "57")
+"""The classes of errors that say nothing about clients: pg_hba.conf refuses the owner, or a person ends the session."""
 
 
 class Obstacle(NamedTuple):
@@ -68,11 +73,12 @@ class _Probe:
         with closing(self.connection), suppress(OSError):  # The keeper itself notices a server that has ended.
             try:
                 self.connection.rows()
+                self.error = "".join(text for [text] in self.connection.query(_READ_ONLY))
                 if statement:
                     self.committing = True
                     self.connection.query(statement)
             except SqlError as error:
-                self.error = "" if error.state.startswith("57") else str(error)  # A person has ended the session.
+                self.error = "" if error.state.startswith(_HARMLESS) else str(error)
 
 
 class Writes:
@@ -87,6 +93,7 @@ class Writes:
         self.writing_s = 0
         self._server = server
         self._probe: _Probe | None = None
+        self._error = ""
         self._looked_s = -LOOK_S
         self._since = Obstacle(), 0, 0.0
 
@@ -115,14 +122,16 @@ class Writes:
 
     def _measure(self, now_s: float) -> Obstacle:
         server, probe = self._server, self._probe
-        [[crowded, age_s, self.writer, wait, read_only]] = server.query(_LOOK)
+        if probe and not probe.thread.is_alive():
+            self._error = probe.error
+        [[crowded, age_s, self.writer, wait]] = server.query(_LOOK)
         self.writing_s = int(float(age_s or 0))
         if probe and probe.thread.is_alive():
             if now_s > probe.began_s + server.given.standby_timeout:
                 return obstacle_of(wait, committing=probe.committing)
-        elif crowded != "t" and (probe is None or probe.error or now_s > probe.began_s + PROBE_S):
+        elif crowded != "t" and (probe is None or now_s > probe.began_s + PROBE_S):
             statement = _COMMIT.format(server.given.replication_user) if age_s else ""
             self._probe = _Probe(server.begin_login(_NAME), statement)
         if crowded == "t":
             return Obstacle(_NO_CONNECTION)
-        return Obstacle("default_transaction_read_only is on" if read_only == "t" else probe.error if probe else "")
+        return Obstacle(self._error)

@@ -25,13 +25,13 @@ def inspect(job: Job) -> Found:
     # A member of an earlier version lacks the agent, and so differs.
     shared = {"version": f"{options.version} with ocf:vigil:MariaDB", "folder": str(server.folder), "port": server.port}
     try:
-        shared["keys for encrypted tables"] = _keys(options, server)
+        shared["keys for encrypted tables"] = describe_keys(options, server)
     except OSError as error:
         problems.append(f"{server.user} cannot read its file_key_management_filename: {error}")
     return Found(problems, shared, is_used(server.folder), bool(server.processes()))
 
 
-def _keys(options: Options, server: Server) -> str:
+def describe_keys(options: Options, server: Server) -> str:
     """Describe the keys for encryption at rest. A copy can be read only with those of its source."""
     if not (name := options.values.get("file_key_management_filename")):
         plugins = {each.partition("_key_management")[0] for each in options.values if "_key_management" in each}

@@ -50,9 +50,16 @@ def test_the_wizards_database_is_switched_over_and_loses_no_write() -> None:
             page.goto("/")
             expect(page.locator("#replication")).to_contain_text(f"n2 {MEANINGS[Condition.ENTITLED]}")
             browsing.photograph(page, "postgresql-overview")
+            write = "BEGIN; CREATE TABLE unfinished (); SELECT pg_sleep(600)"
+            sh(lab, "n1", f"setsid runuser -u postgres -- psql -c '{write}' > /dev/null 2>&1 < /dev/null &")
             page.locator("#replication a").first.click()
             press(page, "Make n2 the primary")
             expect(page.locator("#plan")).to_contain_text("is promoted")
+            preview = "crm --preview resource switchover db 2>&1 | grep -q 'a write open'"
+            sh(lab, "n1", f"until {preview}; do sleep 1; done")
+            page.reload()
+            expect(page.locator("#plan")).to_contain_text("has had a write open")
+            page.get_by_label("Do it all the same").check()
             browsing.photograph(page, "postgresql-switch")
             page.locator("#agree button").click()
             expect(page.locator("#state h1")).to_contain_text(": done after")

@@ -183,6 +183,27 @@ def test_a_switchover_needs_no_repair_and_shows_no_password(debian: Pair) -> Non
         assert PASSWORD[:4] not in debian.on(node, f"ps -eww -o args; runuser -u postgres -- cat {files}")
 
 
+@pytest.mark.extended
+def test_the_commands_name_a_long_write_a_wrong_role_and_a_wrong_setting(debian: Pair) -> None:
+    primary, standby = debian.healed()
+    debian.until(primary, "crm database status | grep -q 'replication is encrypted'")
+    assert "is no node" in debian.run(primary, "crm resource param db set never_promoted n1,n2").stderr
+
+    write = debian.psql("BEGIN", "INSERT INTO t VALUES (-1)", "SELECT pg_sleep(600)")
+    debian.on(primary, f"setsid {write} > /dev/null 2>&1 < /dev/null &")
+    debian.until(standby, "crm --preview resource switchover db 2>&1 | grep -q 'has had a write open'")
+    refused = debian.run(standby, "crm resource switchover db")
+    assert refused.returncode and "a transaction of postgres" in refused.stderr
+    debian.on(standby, "crm --force resource switchover db")
+    assert debian.healed() == (standby, primary)
+
+    debian.on(primary, "crm database set db max_connections=60 shared_preload_libraries=typo; crm database restart db")
+    primary, standby = debian.healed()
+    assert debian.on(standby, debian.psql("SHOW max_connections")) == "60"
+    assert "does not accept the name or the value of shared_preload" in debian.on(primary, "crm database status")
+    debian.on(primary, "crm --wait database reset db shared_preload_libraries")
+
+
 def test_a_crashed_primary_is_rewound(debian: Pair) -> None:
     primary, standby = debian.healed()
     debian.on(primary, f"test -f {debian.data}/standby.signal")
