@@ -1,7 +1,7 @@
 """Makes a new copy: the primary's keeper runs mariadb-backup, and the standby's keeper unpacks and prepares it.
 
 The donor sends the size of its data, and waits for the standby's word to begin. Then come the parts of the backup, an
-empty message, and the backup's error or another empty message.
+empty message, the backup's error or another empty message, and its exact position.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from agents.replicated import aside
 from agents.replicated.background import Background
 from agents.replicated.complaints import first_error_in
 from agents.replicated.facts import Past, Stage
-from agents.replicated.files import entries, write
+from agents.replicated.files import entries, read, write
 from agents.replicated.record import Condition, Record
 from agents.sdk import AgentFailure
 
@@ -48,11 +48,13 @@ class Copying(Background):
         self._server = server
         self._folder = server.folder
         self._done_bytes = self._total_bytes = 0
+        self._position = ""
 
     def begin(self, address: str, record: Record, stopping: Callable[[], None], *, superseded: bool) -> None:
         """Begin a copy. `stopping` is called before the server is stopped."""
         self._log(f"copy from {record.primary}")
         self._done_bytes = self._total_bytes = 0
+        self._position = ""
         self.doing, self._work = Condition.COPYING, self._copy(address, record, stopping, superseded)
 
     def progress(self) -> str:
@@ -98,7 +100,7 @@ class Copying(Background):
         yield from self._run("sync", "--file-system", folder.path)
         folder.unfinished.rmdir()
         folder.note(folder.notes._replace(stage=Stage.READY, era=record.era, past=Past(led=False)))
-        folder.stamp(Life(folder.life.starts))
+        folder.stamp(Life(folder.life.starts, copied=self._position))
 
     def _connect(self, connection: socket.socket, address: str) -> tuple[Channel, int]:
         connection.settimeout(CONNECT_S)
@@ -154,6 +156,8 @@ class Copying(Background):
                 if error := channel.receive():
                     raise AgentFailure(f"mariadb-backup has failed on the primary: {error.decode()}")
                 complete = True
+                with suppress(OSError):  # An earlier version does not send it.
+                    self._position = channel.receive().decode()
         finally:
             unpacking.wait()
         if unpacking.returncode or not complete:
@@ -218,6 +222,7 @@ class Donor:
         channel.send(b"")
         error = (first_error_in(self._output) or f"exit code {backup.returncode}") if backup.returncode else ""
         channel.send(error.encode())
+        channel.send(server.position_of_backup(read(self._output)).encode())
 
 
 def _beside(work: Callable[[], _Result]) -> Generator[None, None, _Result]:

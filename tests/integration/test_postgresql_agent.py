@@ -186,7 +186,7 @@ def test_a_switchover_needs_no_repair_and_shows_no_password(debian: Pair) -> Non
 @pytest.mark.extended
 def test_the_commands_name_a_long_write_a_wrong_role_and_a_wrong_setting(debian: Pair) -> None:
     primary, standby = debian.healed()
-    debian.until(primary, "crm database status | grep -q 'replication is encrypted'")
+    debian.until(primary, "crm database status | grep -qE 'replication is (not )?encrypted'")
     assert "is no node" in debian.run(primary, "crm resource param db set never_promoted n1,n2").stderr
 
     write = debian.psql("BEGIN", "INSERT INTO t VALUES (-1)", "SELECT pg_sleep(600)")

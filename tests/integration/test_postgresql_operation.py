@@ -226,6 +226,17 @@ def test_a_replay_may_outlast_the_promotion():
         assert pair.has_all(n2)
 
 
+@pytest.mark.extended
+@pytest.mark.needs("openssl")
+def test_a_certificate_in_the_data_folder_passes_its_trial_and_encrypts_the_replication():
+    with group_of(settings="ssl=on") as pair:
+        n1, _ = pair
+        n1.shell("cd data; openssl req -x509 -nodes -subj /CN=db -newkey rsa:2048 -keyout server.key -out server.crt")
+        pair.begin()
+        pair.until(lambda: seen(n1).encrypted)
+        assert [node.attributes["db-rejected"] for node in pair] == ["", ""]
+
+
 def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():
     with group_of(3, delayed="n3=1h", never_promoted="n2") as group:
         n1, n2, n3 = group
