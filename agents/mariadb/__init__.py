@@ -15,6 +15,7 @@
 | `promotion`, `events` | a promotion, and the scheduled events after it |
 | `relay`, `backlog` | the relay log through a restart, and its replay |
 | `watch`, `probe`, `disks`, `errand` | whether the primary takes writes |
+| `tables` | the tables without transactions |
 | `entrance` | a connection for a standby when all are in use |
 | `copying`, `channel` | a new copy, and its way through the network |
 | `folder`, `options`, `server`, `session` | the data, their configuration, the server, and SQL |

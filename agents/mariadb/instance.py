@@ -127,7 +127,7 @@ class Instance:
         folder = self._folder
         if folder.has_database() and folder.notes.stage is not Stage.CLEARING and folder.is_replaced():
             self.copying.remove_stale_logs()
-            folder.note(folder.notes._replace(era=0, stage=Stage.READY, superseded=(), past=Past(restoring=True)))
+            folder.note(folder.notes.keeping_all()._replace(era=0, stage=Stage.READY, past=Past(restoring=True)))
             folder.stamp(Life(folder.life.starts))
 
     def _examine_standby(self, seen: Seen) -> None:

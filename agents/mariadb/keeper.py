@@ -188,7 +188,8 @@ class Keeper(Keeping):
             names.HELD: NOT_YET_WRITABLE if self._awaited else "",
         }
         if primary:
-            warnings |= {names.TABLES: primary.tables, names.FOREIGN: "true" if primary.foreign else ""}
+            tables = primary.watch.tables.names or ("those of the last search" if self._folder.life.fragile else "")
+            warnings |= {names.TABLES: tables, names.FOREIGN: "true" if primary.foreign else ""}
             warnings |= {names.HELD: primary.watch.held, names.EVENTS: primary.watch.idle_events}
         return warnings
 

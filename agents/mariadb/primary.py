@@ -22,29 +22,23 @@ from agents.replicated.record import Record
 from agents.replicated.rules import Do, Knowledge, Mode, Step, Store, WaitFor
 
 INSPECT_S: Final = 5.0
-"""Time between two notes of the floor, and between two looks at the tables."""
-MAX_NAMED: Final = 3
+"""Time between two notes of the floor, and between two looks at the leftovers of a standby."""
 _ANYBODY: Final = "(any standby)"
 """Stands for the list of an earlier keeper. The rules store a record before they end the waiting for it."""
 _COMMITTING: Final = ("Commit", "Writing to binlog", "Query end")
 """The states of a session within its commit."""
-_CHANGES: Final = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^Com_(create|alter|drop|rename)_(table|db)$'"
-_TABLES: Final = f"""SET STATEMENT max_statement_time = 2 FOR SELECT CONCAT(table_schema, '.', table_name) name
-    FROM information_schema.tables WHERE engine IN ('MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE')
-    AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') LIMIT {MAX_NAMED}"""
 
 
 class Primary:
     """One term as the primary. `source` and `pulse`: what it tells the standbys. `lags`: see `Sight`.
 
-    `tables`: some that have no transactions. `foreign`: a replica outside the cluster confirms commits.
+    `foreign`: a replica outside the cluster confirms commits.
     """
 
     def __init__(self, server: Server, cluster: Cluster, record: Record, seen: Seen) -> None:
         self.source: Source | None = None
         self.pulse = Pulse(invitation=os.urandom(6).hex(), invited=record.standbys)
         self.lags: dict[str, tuple[int, int]] = {}
-        self.tables = ""
         self.foreign = False
         self.watch = Watch(server)
         self._server = server
@@ -56,7 +50,6 @@ class Primary:
         self._mark: int | None = None
         self._floor = NOWHERE
         self._written = 0
-        self._changes: object = None
         self._maintenance = self._ended_by_hand = False
         self._should_wait = bool(record.standbys) or self._mode is Mode.STRICT
         self._confirmed = ""
@@ -121,8 +114,10 @@ class Primary:
         folder = self._server.folder
         if self.watch.probe.filters:
             folder.note_life(folder.life._replace(unlogged=True))
+        if (tables := self.watch.tables.names) is not None:
+            folder.note_life(folder.life._replace(fragile=bool(tables)))
         lowered = self.lowered or (self._maintenance and settings.lowered(seen.values, promoted=True))
-        folder.note_past(folder.notes.past._replace(doubtful=bool(self.tables or lowered)))
+        folder.note_past(folder.notes.past._replace(doubtful=bool(folder.life.fragile or lowered)))
 
     def _admit(self, seen: Seen, *, refused: bool, copies: bool) -> None:
         """See to it that a standby gets a connection. In strict mode only it can end the commits that hold them all."""
@@ -160,7 +155,7 @@ class Primary:
         self.pulse = self.pulse._replace(
             history=gtids.text_of(seen.state),
             answered=tuple(sorted(each.question for each in pulses.values() if each.question)),
-            fragile=bool(self.tables),
+            fragile=self._server.folder.life.fragile,
             has_tls=seen.values["have_ssl"] == "YES",
         )
         senders = [each.user for each in seen.threads if each.command == "Binlog Dump"]
@@ -248,17 +243,17 @@ class Primary:
             server.set(read_only=0)
 
     def _align_position(self, seen: Seen) -> None:
-        """Make `gtid_current_pos` the true position, because mariadb-backup notes it as that of a backup.
+        """Let `gtid_current_pos` have the whole binary log, because mariadb-backup notes it as a backup's position.
 
-        It has what a dump has put into `gtid_slave_pos`. And it lacks the transactions of any other `server_id`: those
-        from before this start, and those that a person has replayed.
+        It lacks the transactions of any other `server_id`: those from before this start, and those that were replayed.
         """
-        server = self._server
-        differing = set(gtids.parse(seen.values["gtid_current_pos"])).symmetric_difference(seen.position)
-        if not seen.replicators and any(each.server != server.folder.life.server_id for each in differing):
+        server, current = self._server, gtids.parse(seen.values["gtid_current_pos"])
+        whole = gtids.newest((*seen.position, *current))
+        lacking = any(each not in current and each.server != server.folder.life.server_id for each in whole)
+        if lacking and not (seen.replicators or _has_outside_source(seen)):
             server.set(gtid_strict_mode=0)  # It refuses a position that a commit has just made old.
             try:
-                server.set(gtid_slave_pos=repr(gtids.text_of(seen.position)))
+                server.set(gtid_slave_pos=repr(gtids.text_of(whole)))
             finally:
                 server.set(gtid_strict_mode=seen.values["gtid_strict_mode"] if self._maintenance else 1)
 
@@ -269,20 +264,18 @@ class Primary:
         self._floor = facts.position(min(seen.applied, rules.floor(record, self._waited.names, applied, seen.applied)))
 
     def _inspect(self, seen: Seen) -> None:
-        session, folder = self._server.session, self._server.folder
-        if seen.replica and not seen.replicators and not self._maintenance:
-            with suppress(SqlError):  # A killed thread still counts for a moment. The next inspection tries again.
-                session.query("RESET SLAVE ALL")
-        if not self._maintenance:
-            with suppress(SqlError):  # A backup may hold a lock.
-                self._align_position(seen)
-        # A statement is counted at its beginning, so the tables are read until it has ended.
-        changes = session.query(_CHANGES), [each.id for each in seen.threads if "alter" in each.state.lower()]
-        if changes != self._changes or self.tables:
-            self._changes = changes
-            with suppress(SqlError):
-                self.tables = ", ".join(row["name"] for row in session.query(_TABLES))
-        folder.note_life(folder.life._replace(fragile=bool(self.tables)))
+        if self._maintenance:
+            return
+        # A killed thread still counts for a moment, and a backup may hold a lock. The next inspection tries again.
+        with suppress(SqlError):
+            if seen.replica and not (seen.replicators or _has_outside_source(seen)):
+                self._server.session.query("RESET SLAVE ALL")
+            self._align_position(seen)
+
+
+def _has_outside_source(seen: Seen) -> bool:
+    """Return whether a person lets the primary replicate from a server outside the cluster, as for a migration."""
+    return seen.replica.get("Master_User", "") not in ("", REPLICATION)
 
 
 def _confirmers(seen: Seen) -> int:

@@ -25,6 +25,9 @@ _COMMIT: Final = (
     "COMMIT",
 )
 _WRITES: Final = "INSERT|UPDATE|DELETE|REPLACE|LOAD|ALTER|CREATE|DROP|TRUNCATE|RENAME|OPTIMIZE|REPAIR"
+_PREFIX: Final = r"\s|/\*M?!\d*|/\*.*?\*/|(?:--|#)[^\n]*|SET\s+STATEMENT\b.*?\bFOR\b"
+"""What can come before the verb of a statement. The server executes a comment that begins with /*!."""
+_WRITE: Final = re.compile(rf"(?is)(?:{_PREFIX})*+({_WRITES})\b")
 _SESSIONS: Final = f"""SELECT id, user, time, CAST(LEFT(info, 1000) AS BINARY) info, trx_rows_modified changed,
     TIMESTAMPDIFF(SECOND, trx_started, NOW()) age FROM information_schema.processlist
     LEFT JOIN information_schema.innodb_trx ON trx_mysql_thread_id = id
@@ -80,7 +83,7 @@ def oldest_write(sessions: list[dict[str, str]]) -> tuple[int, str]:
     """Return the age of the oldest write in these rows, and words for it. A statement's text can have secrets."""
     found = [(0, "")]
     for each in sessions:
-        verb = re.match(rf"(?is)(?:\s|/\*.*?\*/)*+({_WRITES})\b", each["info"])
+        verb = _WRITE.match(each["info"])
         if verb or each["changed"] not in ("", "0"):
             age_s = max(int(each["time"] or 0) if verb else 0, int(each["age"] or 0))
             found.append(

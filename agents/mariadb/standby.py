@@ -31,6 +31,7 @@ _NO_LOG: Final = "1236"
 _TORN_LOG: Final = "1594"
 _PASSING: Final = ("0", "1021", "1114", "1205", "1213", "1317", "1927", _TORN_LOG)
 """Errors that say nothing about the data: none, a full disk, a lock, a killed thread, a damaged relay log."""
+_AS_ATTACHED: Final = {"Using_Gtid": "Slave_Pos", "SQL_Delay": "0", "Until_Condition": "None", "Connect_Retry": "1"}
 _LOCK_WAITS: Final = "SELECT 1 FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT' LIMIT 1"
 
 
@@ -55,7 +56,6 @@ class Standby:
         self._leaving: tuple[str, float] | None = None
         self._pause: tuple[float, set[int]] | None = None
         self._replay: Replay | None = None
-        self._unchecked = False
         self._pace = Pace(server.given.standby_timeout, None)
         self._tried_s = self._switched_s = self._applied_s = self._failed_s = -2 * RETRY_S
         self._moved = -1, 0.0
@@ -137,13 +137,12 @@ class Standby:
 
     def recognize(self, seen: Seen, lead: Pulse, *, maintenance: bool) -> None:
         """Accept a connection to the primary that an earlier keeper has made, or a person during maintenance."""
-        wanted = {"Master_Server_Id": str(lead.server_id), "Master_User": REPLICATION, "SQL_Delay": "0"}
-        fitting = seen.receives and seen.uses_gtids and wanted.items() <= seen.replica.items()
-        known = bool(self._folder.life.threads)
-        if self._unchecked and not maintenance:
-            self.source, self.streaming = 0, False
-        elif fitting and not (self.source or self._leaving) and (known or maintenance):
-            self.source, self._unchecked = lead.server_id, not known
+        wanted = {"Master_Server_Id": str(lead.server_id), "Master_User": REPLICATION, **_AS_ATTACHED}
+        if seen.values["have_ssl"] == "YES":
+            wanted["Master_SSL_Allowed"] = "Yes"
+        fitting = seen.receives and wanted.items() <= seen.replica.items()
+        if fitting and not (self.source or self._leaving) and (self._folder.life.threads or maintenance):
+            self.source = lead.server_id
             self.see(seen)
 
     def hear(self, lead: Pulse, position: int | None) -> None:
@@ -228,7 +227,7 @@ class Standby:
         folder.note_life(folder.life.with_term(server_id)._replace(sealed=None, inherited=None))
         session.query("START SLAVE")
         self.source, self._threads, self._question, self._answer = server_id, server.look().replicators, "", None
-        self.streaming, self._unchecked, self._leaving, self._replay = False, False, None, None
+        self.streaming, self._leaving, self._replay = False, None, None
         if sealed is not None and seen.applied >= sealed:
             folder.note_life(server.relay_log.marked(folder.life._replace(threads=self._threads)))
 

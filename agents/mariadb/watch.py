@@ -1,4 +1,4 @@
-"""Says whether the primary takes writes, and keeps track of its scheduled events."""
+"""Says whether the primary takes writes, and keeps track of its scheduled events and its tables."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from agents.mariadb import disks, entrance, events
 from agents.mariadb.probe import Probe
 from agents.mariadb.server import Server
 from agents.mariadb.session import Seen, SqlError
+from agents.mariadb.tables import Tables
 
 MAX_NAMED: Final = 5
 
@@ -22,6 +23,7 @@ class Watch:
     def __init__(self, server: Server) -> None:
         self.held = self.idle_events = ""
         self.probe = Probe(server)
+        self.tables = Tables(server)
         self._server = server
         self._was_read_only = False
 
@@ -30,6 +32,7 @@ class Watch:
         self._keep_events()
         if not entrance.is_crowded(seen):  # The last connection is for a person or a standby.
             self.probe.errand.repeat()
+            self.tables.errand.repeat()
         self.held, self._was_read_only = self._reason(seen, jammed=jammed), seen.is_on("read_only")
 
     def _reason(self, seen: Seen, *, jammed: bool) -> str:

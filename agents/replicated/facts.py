@@ -99,6 +99,10 @@ class Notes(NamedTuple):
     attempt: Record | None = None
     shared: tuple[str, ...] = ()
 
+    def keeping_all(self) -> Notes:
+        """Return the notes for a database that may lack what has superseded this node's former data."""
+        return self._replace(superseded=(), kept=(*self.kept, *self.superseded))
+
 
 class Source(NamedTuple):
     """What a primary offers.

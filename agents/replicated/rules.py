@@ -132,6 +132,8 @@ def learn(notes: Notes, reports: Collection[Report]) -> Notes:
     if not known:
         return notes
     newest = max((record for record, _ in known), key=_rank)
+    if notes.record and notes.record.era != newest.era:
+        notes = notes.keeping_all()  # `is_superseded` has compared them with a history that has ended.
     return notes._replace(record=newest, floor=max(floor for record, floor in known if record.era == newest.era))
 
 

@@ -184,6 +184,15 @@ def test_the_oldest_write_is_named_without_its_text():
     assert probe.oldest_write([alter, row("", 1, "5", 90)]) == (90, "a transaction of app in session 7")
 
 
+@pytest.mark.parametrize(
+    "prefix", ["-- a select\n", "# job\n\n", "SET STATEMENT lock_wait_timeout = 5 FOR ", "/*!40000 "]
+)
+def test_a_write_is_found_behind_comments_and_settings(prefix):
+    row = {"id": "7", "user": "app", "time": "60", "changed": "", "age": ""}
+    assert probe.oldest_write([row | {"info": f"{prefix}ALTER TABLE t FORCE"}]) == (60, "ALTER of app in session 7")
+    assert probe.oldest_write([row | {"info": f"{prefix}SELECT 1 FOR UPDATE"}]) == (0, "")
+
+
 def test_a_full_disk_is_found_behind_a_table_in_another_folder_and_a_full_tmpdir_is_not_vital(tmp_path):
     (tmp_path / "app").mkdir()
     disks = Disks(tmp_path, 30)

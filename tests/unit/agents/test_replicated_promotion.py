@@ -34,6 +34,13 @@ def test_a_copy_is_deleted_only_with_proof(surplus):
         assert not rules.is_superseded(PAIR, other, copy)
 
 
+def test_superseded_data_are_kept_when_the_database_goes_on_from_other_data():
+    notes = Notes(PAIR, era=7, superseded=("/new",), kept=("/old",))
+    assert rules.learn(notes, [Report(ALONE)]).superseded == ("/new",)
+    restored = rules.learn(notes, [Report(rules.begun_anew(PAIR, 0))])
+    assert (restored.superseded, restored.kept) == ((), ("/old", "/new"))
+
+
 def test_a_copy_that_knows_the_end_of_its_log_votes_before_it_has_replayed_it():
     busy = Copy("db", Position(1, 5), 9)
     assert rules.vote("b", knowing(PAIR), Notes(), busy) is None
