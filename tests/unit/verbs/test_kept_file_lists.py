@@ -4,6 +4,7 @@ import pytest
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.console.html import Html
 from crm.shell.commands.files import describe
 from crm.verbs import kept_files
 from crm.verbs.kept_files import Mirror, Selection
@@ -57,3 +58,12 @@ def test_without_a_primary_files_are_only_copied():
 def test_a_refusal_is_an_error_and_not_an_empty_list():
     with pytest.raises(ApiError, match="application's data"):
         kept_files.read(Nodes(n1=ApiError(errors.PERMISSION_DENIED, "permission denied")), SHOP, Selection())
+
+
+def test_the_console_shows_the_bin_and_a_path_stays_text():
+    empty, full = Nodes(n1=(0, 0), n2=(0, 0), n3=(0, 0)), Nodes(n1=(0, 0), n2=(3, 90_000), n3=(0, 0))
+    places = {"aside": kept_files.read(empty, SHOP, Selection()), "bin": kept_files.read(full, SHOP, Selection(), 2)}
+    values = {"service": "shop", "selected": "shop", "most": 2, "amount": kept_files.amount, "size_text": str}
+    page = Html().render("files.html", places=places, path="/<b>", **values)
+    for text in ("n4 is offline", "/srv/1", "newest 2 of 3", "crm files restore shop --mass", "Nothing in /&lt;b&gt;"):
+        assert text in page
