@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from agents.folders import shelves, tree
 from agents.folders.scope import Scope, is_within, order_of
-from agents.folders.shelves import ASIDE, BATCH_S, BIN, Batch, MassDeletion, Shelves
+from agents.folders.shelves import ASIDE, BATCH_S, BIN, BURST_S, Batch, MassDeletion, Shelves
 from agents.folders.words import printable
 
 MAX_PAGE_BYTES: Final = 400_000
@@ -53,13 +53,13 @@ def last_mass(store: Shelves) -> list[MassDeletion]:
 
 def items(store: Shelves, wanted: Selection) -> Iterator[Item]:
     masses = last_mass(store) if wanted.mass else []
-    parts = BIN if wanted.mass else {ASIDE: (ASIDE,), "bin": BIN}.get(wanted.place, (ASIDE, *BIN))
+    parts = (shelves.DELETED,) if wanted.mass else {ASIDE: (ASIDE,), "bin": BIN}.get(wanted.place, (ASIDE, *BIN))
     tops = {each for each in wanted.paths if not any(each != up and is_within(each, up) for up in wanted.paths)}
     for batch in (each for shelf in store.existing() for each in shelves.batches(shelf, *parts)):
-        roots = [each.root for each in masses if batch.belongs_to(each)]
-        if batch.time_s + (BATCH_S if batch.has_rights else _HOUR_S) > wanted.since_s and (roots or not wanted.mass):
+        near = [each for each in masses if batch.belongs_to(each)]
+        if batch.time_s + (BATCH_S if batch.has_rights else _HOUR_S) > wanted.since_s and (near or not wanted.mass):
             found = (each for top in sorted(tops) or [""] for each in _leaves(batch, top.rstrip("/")))
-            yield from (each for each in found if not roots or any(is_within(each.entry.name, up) for up in roots))
+            yield from (each for each in found if not near or any(_is_part(each, mass) for mass in near))
 
 
 def listing(store: Shelves, wanted: Selection, offset: int, limit: int) -> dict[str, Any]:
@@ -101,6 +101,16 @@ def forget(item: Item) -> None:
             with tree.reach(name) as path:
                 os.rmdir(path)
             name = os.path.dirname(name)
+
+
+def _is_part(item: Item, mass: MassDeletion) -> bool:
+    """Return whether a mass deletion has removed an item, and not other work in the same minute.
+
+    Keeping a file sets its ctime. One after that minute comes from a later change, and tells nothing.
+    """
+    kept_s = item.entry.ctime_ns / 1e9
+    is_timely = mass.since_s - BURST_S <= kept_s <= mass.until_s + BURST_S or kept_s > item.batch.time_s + BATCH_S
+    return (is_timely or item.entry.kind == tree.FOLDER) and is_within(item.entry.name, mass.root)
 
 
 def _leaves(batch: Batch, top: str) -> Iterator[Item]:

@@ -56,7 +56,7 @@ class Step:
                     givers[node] = Here(self._store, self._wanted)
                 else:
                     givers[node] = There(links.enter_context(closing(self._connect(node))))
-            wish = Wish(order["overwrite"], earliest=bool(order["since"]), to=order["to"])
+            wish = Wish(order["overwrite"], order["since"], order["to"])
             result = Restorer(self._scope, self._store, wish).run(givers)
             for each in givers.values():
                 if isinstance(each, There):

@@ -107,10 +107,10 @@ def serve(link: Link, own: Here) -> None:
 
 
 class Wish(NamedTuple):
-    """`earliest`: take the oldest version of each name, not the newest. `to`: a new folder to copy the items into."""
+    """`since_s`: take the versions of this time, not the newest. `to`: a new folder to copy the items into."""
 
     overwrite: bool = False
-    earliest: bool = False
+    since_s: int = 0
     to: str = ""
 
 
@@ -124,12 +124,8 @@ class Restorer:
     def run(self, givers: Mapping[str, Giver]) -> dict[str, Any]:
         """Restore all items of these nodes, and return what has become of them. Raise OSError."""
         found = [(node, item) for node, giver in givers.items() for item in giver.items()]
-        found.sort(key=lambda each: each[1].age, reverse=not self._wish.earliest)
-        best: dict[str, tuple[str, Item]] = {}
-        others = []
-        for node, item in found:
-            if best.setdefault(item.entry.name, (node, item)) != (node, item) and item.batch.part == ASIDE:
-                others.append((node, item))
+        best = _chosen(found, self._wish.since_s)
+        others = [each for each in found if each[1].batch.part == ASIDE and best.get(each[1].entry.name) != each]
         if self._wish.to and best:
             _make_empty(self._wish.to)
         # Another node may have set aside the same version. If it differs, it stays for a person.
@@ -163,6 +159,8 @@ class Restorer:
             present = tree.look(self._wish.to + entry.name)
         except OSError as error:
             return self._count(item, FAILED, error.strerror or str(error))
+        if present and item.batch.part != ASIDE and present.ctime_ns < self._wish.since_s * 10**9:
+            return self._count(item, SAME, "")  # It has not changed since then. A spare has only heard of it late.
         if present is None or overwrite or (present.kind, present.size) == (entry.kind, entry.size):
             return True
         return self._count(item, EXISTS, f"another {present.kind} has this name")
@@ -247,6 +245,36 @@ class Restorer:
         if why and len(self._left_out) < MAX_NAMED:
             self._left_out.append({"path": printable(item.entry.name), "outcome": outcome, "why": printable(why)})
         return False
+
+
+def _chosen(found: Sequence[tuple[str, Item]], since_s: int) -> dict[str, tuple[str, Item]]:
+    """Return the newest version of each name with its node, or the one of a time.
+
+    A node has kept its own versions in their order. But one that was off keeps an old version late. So between nodes
+    the time of the file decides.
+    """
+    own: dict[tuple[str, str], Item] = {}
+    for node, item in sorted(found, key=lambda each: each[1].age, reverse=not since_s):
+        own.setdefault((node, item.entry.name), item)
+
+    def rank(item: Item) -> tuple[object, ...]:
+        is_later = bool(since_s) and item.entry.mtime_ns > since_s * 10**9
+        return not is_later, -item.entry.mtime_ns if is_later else item.entry.mtime_ns, item.age
+
+    best = {name: (node, item) for (node, name), item in sorted(own.items(), key=lambda each: rank(each[1]))}
+    # A name may have been a file at one time, and a folder at another.
+    below: dict[str, list[Item]] = {}
+    for name, (_, item) in best.items():
+        while (name := parent_of(name)) != "/":
+            if name in best and best[name][1].entry.kind != tree.FOLDER:
+                below.setdefault(name, []).append(item)
+    for name, inner in below.items():
+        if name in best:
+            file, ages = best[name][1], [each.age for each in inner]
+            file_wins = file.age < min(ages) if since_s else file.age > max(ages)
+            for each in inner if file_wins else [file]:
+                best.pop(each.entry.name, None)
+    return best
 
 
 def _is_same(present: tree.Entry, fresh: tree.Entry, stage: str) -> bool:

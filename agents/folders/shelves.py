@@ -48,6 +48,8 @@ RESERVE, MAX_RESERVE_BYTES = 0.02, 256 << 20
 MASS_WINDOW_S: Final = 600
 MASS_FILES, MASS_MOST_FILES = 1000, 10
 """A mass deletion shrinks a folder by the first number of files, or by the second and by half."""
+BURST_S: Final = 3
+"""Removals with shorter pauses between them are one act."""
 _NOTES: Final = "mass"
 _PRIVATE: Final = 0o700
 _MINUTE, _HOUR = "%Y-%m-%dT%H%MZ", "%Y-%m-%d-%Hh"
@@ -91,7 +93,7 @@ class Deletions:
     """Recognizes mass deletions (sans-I/O). It compares sizes, so a busy queue that keeps its length is none."""
 
     def __init__(self) -> None:
-        self._peaks: dict[str, deque[tuple[float, int]]] = {}
+        self._peaks: dict[str, deque[tuple[float, int, float]]] = {}
         self._open: dict[str, tuple[MassDeletion, int]] = {}
 
     def count(self, root: str, before: int, after: int, began_s: float, now_s: float) -> MassDeletion | None:
@@ -103,14 +105,18 @@ class Deletions:
         peaks = self._peaks.setdefault(root, deque())
         while peaks and peaks[-1][1] <= before:
             peaks.pop()
-        peaks.append((began_s, before))
+        peaks.append((began_s, before, now_s))
         while began_s - peaks[0][0] > MASS_WINDOW_S:
             peaks.popleft()
-        since_s, peak = peaks[0]
-        if (lost := peak - after) < MASS_FILES and (lost < MASS_MOST_FILES or lost < after):
+        enough = after + min(MASS_FILES, max(MASS_MOST_FILES, after))
+        if peaks[0][1] < enough:
             return None
+        # It begins as late as possible, so that the ordinary deletions before it are no part of it.
+        since_s, peak, _ = peaks.pop()
+        while peaks and (peak < enough or since_s - peaks[-1][2] <= BURST_S):
+            since_s, peak, _ = peaks.pop()
         peaks.clear()
-        self._open[root] = (MassDeletion(root, since_s, now_s, lost), peak)
+        self._open[root] = (MassDeletion(root, since_s, now_s, peak - after), peak)
         return self._open[root][0]
 
 

@@ -13,6 +13,7 @@ from crm.policy.replicas import copies, folders, records
 from crm.policy.replicas.postgresql import record_of
 from crm.verbs.problems import VerbError
 from crm.verbs.replication import size_text
+from crm.verbs.times import moment
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState
@@ -117,7 +118,7 @@ def read(target: Target, found: Mirror, wanted: Selection, limit: int | None = 0
                     raise
                 unasked[node] = error.message
         if found.exists or any(each["known"] for each in answers.values()):
-            return Kept(resource, _with_last_mass(answers) if wanted.mass else answers, unasked)
+            return Kept(resource, answers, unasked)
     raise VerbError(errors.NOT_FOUND, f"{found.service} has no mirrored folders; expected a service with --folder")
 
 
@@ -128,6 +129,8 @@ def restore(
     if not (found.primary or to):
         why = f"start it, or see:  crm why {found.service}" if found.exists else "it is no longer mirrored"
         raise VerbError(errors.FAILED, f"{found.service} has no primary; {why}. --to FOLDER works without one")
+    if wanted.mass:
+        _need_one_deletion(kept)
     # The last primary may still listen on the port that the others need for giving their files.
     node = found.primary or (found.last_primary if found.last_primary in found.online else kept.holders[0])
     order = {**wanted.parameters(), "holders": " ".join(kept.holders), "overwrite": overwrite, "to": to}
@@ -166,7 +169,13 @@ def _pages(target: Target, resource: str, node: str, wanted: Selection, limit: i
     return answer
 
 
-def _with_last_mass(answers: Mapping[str, Mapping[str, Any]]) -> dict[str, Mapping[str, Any]]:
-    """Return the answers of the nodes that have seen the last mass deletion. The others would offer an earlier one."""
-    ends = {node: each["mass_deletions"][0]["until_s"] for node, each in answers.items() if each["mass_deletions"]}
-    return {node: answers[node] for node, end_s in ends.items() if max(ends.values()) - end_s <= SAME_DELETION_S}
+def _need_one_deletion(kept: Kept) -> None:
+    """Raise VerbError if the nodes mean different deletions, or if one has applied it late, to its old files."""
+    answers = kept.answers.items()
+    ends = {node: each["mass_deletions"][0]["until_s"] for node, each in answers if each["mass_deletions"]}
+    if any(max(ends.values()) - ends[node] > SAME_DELETION_S for node in kept.holders if node in ends):
+        seen = "; ".join(f"{node} on {moment(int(end_s))}" for node, end_s in ends.items())
+        advice = "A node that was off sees a deletion late, and has older files. Expected --node NODE"
+        raise VerbError(
+            errors.FAILED, f"the nodes have seen their last mass deletions at different times: {seen}. {advice}"
+        )

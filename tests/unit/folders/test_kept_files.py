@@ -14,7 +14,7 @@ from agents.folders.scope import Scope
 from agents.folders.shelves import ASIDE, DELETED, REPLACED, MassDeletion, Shelves
 
 pytestmark = pytest.mark.needs("root", "rsync")
-NOON, WWW = 1_800_014_400, 33
+NOON, WWW = 1_700_006_400, 33
 ALL = Selection()
 
 
@@ -92,15 +92,33 @@ def test_nothing_is_overwritten_unasked_and_what_is_overwritten_is_kept(site):
 
 def test_the_newest_version_comes_back_or_that_of_a_time(site):
     for minute, node in enumerate(("n2", "n3", "n2", "n3")):
-        site.lose(site.write("page", f"v{minute}"), REPLACED, node, NOON + 60 * minute)
+        os.utime(page := site.write("page", f"v{minute}"), (NOON + 60 * minute - 30,) * 2)
+        site.lose(page, REPLACED, node, NOON + 60 * minute + 30)
     site.restore(nodes=("n2", "n3"))
     assert (site.root / "page").read_text() == "v3"
-    site.restore(Selection(since_s=NOON + 70), ("n2", "n3"), overwrite=True, earliest=True)
+    site.restore(Selection(since_s=NOON + 70), ("n2", "n3"), overwrite=True, since_s=NOON + 70)
     assert (site.root / "page").read_text() == "v1"
 
 
+@pytest.mark.parametrize("since_s", [0, NOON - 60])
+def test_a_node_that_was_off_for_a_week_does_not_bring_its_old_version(site, since_s):
+    for node, text, age_s, kept_s in (("n2", "today", 3600, NOON), ("n3", "last week", 600_000, NOON + 3600)):
+        os.utime(page := site.write("page", text), (NOON - age_s,) * 2)
+        site.lose(page, DELETED, node, kept_s)
+    assert site.restore(Selection(since_s=since_s), ("n2", "n3"), since_s=since_s) == {"restored": 1}
+    assert (site.root / "page").read_text() == "today"
+
+
+def test_a_file_that_has_not_changed_since_a_time_is_not_set_back(site):
+    later_s = int(time.time()) + 600
+    site.lose(site.write("page", "last week"), REPLACED, now_s=later_s + 60)
+    page = site.write("page", "today")
+    assert site.restore(Selection(since_s=later_s), overwrite=True, since_s=later_s) == {"same": 1}
+    assert page.read_text() == "today"
+
+
 def test_the_same_version_on_two_nodes_is_settled_on_both_and_another_stays(site):
-    for node, text, now_s in (("n2", "late", NOON + 60), ("n3", "late", NOON), ("n4", "else", NOON)):
+    for node, text, now_s in (("n4", "else", NOON), ("n3", "late", NOON), ("n2", "late", NOON + 60)):
         site.lose(site.write("upload", text), ASIDE, node, now_s)
     assert site.restore(nodes=("n2", "n3", "n4"), overwrite=True) == {"restored": 1, "same": 1, "exists": 1}
     assert [bool(site.store(node).with_files_aside()) for node in ("n2", "n3", "n4")] == [False, False, True]
@@ -156,6 +174,25 @@ def test_selections(site):
     ):
         assert site.rows(wanted) == [("uploads/one", "deleted")]
     assert len(site.rows(Selection(["/", str(site.root)]))) == 3
+
+
+def test_a_mass_deletion_is_only_what_it_has_deleted_itself(site):
+    minute_s = (time.time() // 60 + 10) * 60
+    site.lose(site.write("conf", "old"), REPLACED, now_s=minute_s)
+    site.lose(site.write("job", "done"), now_s=minute_s)
+    for since_s, expected in ((minute_s, []), (time.time() - 60, [("job", "deleted")])):
+        shutil.rmtree(site.top / "state/n2/mass", ignore_errors=True)
+        site.store().hold(MassDeletion(str(site.root), since_s, minute_s + 1, 10))
+        assert site.rows(Selection(mass=True)) == expected
+
+
+@pytest.mark.parametrize(("first", "last"), [("test", "test/in"), ("test/in", "test")])
+def test_of_a_file_and_a_folder_with_one_name_the_later_comes_back(site, first, last):
+    for minute, name in enumerate((first, last)):
+        site.write(name, name)
+        site.lose(site.root / "test", now_s=NOON + 60 * minute)
+    assert site.restore() == {"restored": 1}
+    assert (site.root / last).read_text() == last
 
 
 def test_a_discard_leaves_what_has_come_after_the_list(site):

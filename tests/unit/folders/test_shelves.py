@@ -163,3 +163,9 @@ def test_slow_deletions_are_no_mass_deletion_and_a_later_one_is_another():
     assert not any(deletions.count("/srv", 40 - at, 39 - at, at * HOUR, at * HOUR) for at in range(40))
     first, second = (deletions.count("/srv", 50, 0, at, at) for at in (NOON, NOON + 5))
     assert (first.since_s, second.since_s) == (NOON, NOON + 5)
+
+
+def test_an_ordinary_deletion_before_a_mass_deletion_is_no_part_of_it():
+    deletions = Deletions()
+    assert deletions.count("/srv", 23, 22, NOON, NOON) is None
+    assert deletions.count("/srv", 22, 2, NOON + 30, NOON + 31) == MassDeletion("/srv", NOON + 30, NOON + 31, 20)

@@ -41,8 +41,11 @@ def test_all_pages_are_read_and_nodes_that_cannot_answer_are_named():
     assert "  and 3 more; -n prints more, and a path selects some" in describe("shop", kept, kept.rows[:2], whole=True)
 
 
-def test_a_node_that_has_missed_the_last_mass_deletion_does_not_restore_an_earlier_one():
-    nodes, wanted = Nodes(n1=(3, 1000), n2=(5, 90_000), n3=(5, 90_002)), Selection(mass=True)
+def test_a_mass_deletion_that_the_nodes_have_seen_at_different_times_needs_a_choice():
+    nodes, wanted = Nodes(n1=(0, 0), n2=(5, 86_000), n3=(5, 90_002)), Selection(mass=True)
+    with pytest.raises(ApiError, match="Expected --node NODE"):
+        kept_files.restore(nodes, SHOP, wanted, kept_files.read(nodes, SHOP, wanted))
+    nodes.nodes.update(n1=(0, 1000), n2=(5, 90_000))
     kept_files.restore(nodes, SHOP, wanted, kept_files.read(nodes, SHOP, wanted))
     assert [(order["node"], order["holders"]) for _, order in nodes.orders] == [("n1", "n2 n3")]
 
