@@ -104,14 +104,16 @@ def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
     node, store = config.node.name, config.state_dir / "cib"
     if not store.exists():  # Each node gets the whole configuration, because the others may be off.
         first.save_document(CibStore(store), made.cib)
-    if machine.keepalived():
+    # On a node that has changed already, Vigil has proven itself. A keepalived that has returned there just ends.
+    has_changed = process.DROP_IN.exists()
+    if machine.keepalived() and not has_changed:
         process.let_decide(each["ip"] for each in speakers.resources(made.cib, "IPaddr", node).values())
     service.register()
     daemons.bring_up(shell, CONFIG)
     agreed: list[Verdict] = []
-    if machine.keepalived() or not process.DROP_IN.exists():
+    if machine.keepalived() or not has_changed:
         _await_speakers(shell, made, node)
-        agreed = _agree(shell, made, config)
+        agreed = [] if has_changed else _agree(shell, made, config)
         _block_keepalived()
         process.kill(speakers.virtual_macs(made.cib, node))
     process.end_deciding()
@@ -207,8 +209,6 @@ def _agree(shell: Shell, made: _Import, config: configuration.Config) -> list[Ve
 
 def _withdraw(made: _Import, config: configuration.Config) -> str:
     """Undo a change that has not ended keepalived yet. Return the result in words."""
-    if process.DROP_IN.exists():  # The node had changed already, and somebody has started keepalived again.
-        return "both still run"
     service.disable()
     service.stop()
     _forget(config)
