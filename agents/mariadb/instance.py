@@ -127,6 +127,8 @@ class Instance:
         folder = self._folder
         if folder.has_database() and folder.notes.stage is not Stage.CLEARING and folder.is_replaced():
             self.copying.remove_stale_logs()
+            # Neither mariadb-backup nor cp flushes what it writes, and the other copies will make way for these data.
+            self._server.account.run("sync", "--file-system", folder.path)
             folder.note(folder.notes.keeping_all()._replace(era=0, stage=Stage.READY, past=Past(restoring=True)))
             folder.stamp(Life(folder.life.starts))
 

@@ -447,19 +447,15 @@ def test_a_restore_to_a_point_in_time(pair, where):
     assert pair.has_all(node)
 
 
-def test_a_certificate_for_a_host_name_is_used_and_verified_on_request():
-    for names in ("", "n1=localhost n2=localhost", "n1=127.0.0.1"):
-        with group_of(certificate_names=names) as group:
-            primary, standby = group
-            primary.shell(
-                "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key -out cert; chmod 644 key"
-            )
-            for node in group:
-                node.configure(
-                    *(f"ssl_{a} = {primary.home}/{b}" for a, b in (("key",) * 2, ("cert",) * 2, ("ca", "cert")))
-                )
-            group.start(primary)
-            if "127" in names:
-                group.until(lambda node=standby: "SSL" in node.sight.problem)
-            else:
-                group.until(lambda node=standby: node.sight.encrypted and node.condition == "entitled")
+@pytest.mark.parametrize("names", ["", "n1=localhost n2=127.0.0.2"])
+def test_a_certificate_for_a_host_name_is_used_and_verified_on_request(names):
+    with group_of(certificate_names=names) as group:
+        old, new = group
+        old.shell("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key -out cert; chmod 644 key")
+        for node in group:
+            node.configure(f"ssl_key = {old.home}/key", f"ssl_cert = {old.home}/cert", f"ssl_ca = {old.home}/cert")
+        group.begin()
+        group.until(lambda: new.sight.encrypted)
+        group.switch(old, new)  # Newer servers do not verify 127.0.0.1.
+        group.until(lambda: "SSL" in old.sight.problem if names else old.sight.encrypted)
+        assert old.sight.streaming is not bool(names)
