@@ -75,7 +75,7 @@ class Primary:
         assert record is not None
         self._ended_by_hand = view.maintenance and not seen.is_waiting and (self._should_wait or self._ended_by_hand)
         if self._was_reset(seen) or (server.folder.life.unlogged and self.watch.probe.filters == {}):
-            self._begin_era(view, record)
+            self._begin_era(view, record, seen)
             return True
         running = {node: each for node, each in view.reports.items() if each.running and node != server.given.node}
         pulses = {node: facts.parse(Pulse, each.pulse) for node, each in running.items()}
@@ -139,10 +139,12 @@ class Primary:
         self._written = max(self._written, gtids.count(logged))
         return gtids.count(logged) < self._written or not own.issubset(seen.position)
 
-    def _begin_era(self, view: View, record: Record) -> None:
+    def _begin_era(self, view: View, record: Record, seen: Seen) -> None:
         server, self.source = self._server, None
         server.log("the binary log was reset or filtered, so its GTIDs no longer tell what the standbys have")
         self._carry_out([Store(rules.begun_anew(record, int(time.time()))), WaitFor(())], view, record)
+        if not (seen.replicators or _has_outside_source(seen)):
+            self._set_position(seen, "")  # A backup would have the higher numbers of the former era.
         server.folder.note_life(server.folder.life._replace(inherited="", unlogged=False))
         self._written, self._floor = 0, NOWHERE
 
@@ -251,11 +253,14 @@ class Primary:
         whole = gtids.newest((*seen.position, *current))
         lacking = any(each not in current and each.server != server.folder.life.server_id for each in whole)
         if lacking and not (seen.replicators or _has_outside_source(seen)):
-            server.set(gtid_strict_mode=0)  # It refuses a position that a commit has just made old.
-            try:
-                server.set(gtid_slave_pos=repr(gtids.text_of(whole)))
-            finally:
-                server.set(gtid_strict_mode=seen.values["gtid_strict_mode"] if self._maintenance else 1)
+            self._set_position(seen, gtids.text_of(whole))
+
+    def _set_position(self, seen: Seen, position: str) -> None:
+        self._server.set(gtid_strict_mode=0)  # It refuses a position that is older than the binary log.
+        try:
+            self._server.set(gtid_slave_pos=repr(position))
+        finally:
+            self._server.set(gtid_strict_mode=seen.values["gtid_strict_mode"] if self._maintenance else 1)
 
     def _note_floor(self, record: Record, seen: Seen, following: Mapping[str, Pulse]) -> None:
         """Note the floor of the last inspection. The server shows a position before that is on its disk."""
