@@ -12,8 +12,8 @@ def _labs(names: str) -> tuple[str, ...]:
 
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
-    "databases": _labs("postgresql mariadb database_layouts paf data_faults database_wizards replicated_databases"),
-    "folders": _labs("folder"),
+    "databases": _labs("postgresql mariadb paf data_ database_ replicated_databases void_database"),
+    "folders": _labs("folder kept_files"),
     "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),
     "recipes": _labs("recipes keepalived beside_keepalived director routed_addresses booth two_sites monitoring"),
     "hosting": _labs("hosting"),
