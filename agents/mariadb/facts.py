@@ -37,6 +37,10 @@ class Life(NamedTuple):
     """The run of the machine in which that log was written, or `relay.FLUSHED`."""
     relayed: str | None = None
     """The position at the end of a relay log that the keeper has read for a replay."""
+    workers: int | None = None
+    """The site's `slave_parallel_threads`, while a replay runs without them."""
+    broken_replays: int = 0
+    """How often the server has died during the replay of that log."""
     inherited: str | None = None
     """The `gtid_slave_pos` at its promotion. No standby can receive what a client adds to that, as a dump does."""
     copied: str = ""

@@ -235,7 +235,7 @@ class Instance:
             if runnable:
                 return
         self.standby.hear(lead, known.source.position.lsn if known.source else None)
-        if self.seen and (repair or known.source is None) and not maintenance:
+        if self.seen and (known.source is None or (repair and not self.standby.kills_server)) and not maintenance:
             self.standby.apply(self.seen)
         if record is None or known.source is None or record.primary == self._me or (self._should_run and not self.seen):
             return

@@ -30,7 +30,7 @@ _VARIABLES: Final = (
     "server_id read_only gtid_slave_pos gtid_binlog_pos gtid_binlog_state gtid_strict_mode sync_binlog "
     "innodb_flush_log_at_trx_commit rpl_semi_sync_master_timeout rpl_semi_sync_master_wait_point "
     "rpl_semi_sync_master_wait_no_slave rpl_semi_sync_slave_enabled binlog_format replicate_events_marked_for_skip "
-    "event_scheduler max_connections gtid_current_pos log_bin_basename tmpdir have_ssl"
+    "event_scheduler max_connections slave_parallel_threads gtid_current_pos log_bin_basename tmpdir have_ssl"
 )
 _COUNTERS: Final = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Rpl_semi_sync_master|Threads_connected)'"
 _THREADS: Final = "SELECT Id, User, Host, Command, State, Time FROM information_schema.processlist"

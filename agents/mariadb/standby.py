@@ -27,6 +27,7 @@ RETRY_S: Final = 2.0
 """Time for a connection, and between two attempts to restart the replication."""
 MAX_ERRORS: Final = 3
 """Number of attempts that fail at the same transaction, after which the copy is replaced."""
+MAX_BROKEN_REPLAYS: Final = 2
 _NO_LOG: Final = "1236"
 _TORN_LOG: Final = "1594"
 _PASSING: Final = ("0", "1021", "1114", "1205", "1213", "1317", "1927", _TORN_LOG)
@@ -65,6 +66,11 @@ class Standby:
     def question(self) -> str:
         """The word that the primary is to repeat."""
         return self._leaving[0] if self._leaving else self._question
+
+    @property
+    def kills_server(self) -> bool:
+        """Whether the replay is worth another attempt only if no primary serves."""
+        return self._folder.life.broken_replays >= MAX_BROKEN_REPLAYS
 
     # --- looking
 
@@ -177,7 +183,8 @@ class Standby:
             session.query("STOP SLAVE IO_THREAD")
         word, since_s = self._leaving = self._leaving or (os.urandom(6).hex(), time.monotonic())
         if word not in lead.answered or time.monotonic() < since_s + self._server.given.standby_timeout:
-            self.apply(seen, urgent=True)
+            if not self.kills_server:
+                self.apply(seen, urgent=True)
             return False
         if seen.applies:
             self.hurry(seen)
@@ -213,6 +220,8 @@ class Standby:
             gtid_slave_pos=repr(gtids.text_of(seen.position)),
             **settings.UNFILTERED,
         )
+        if folder.life.workers:
+            server.set(slave_parallel_threads=folder.life.workers)
         options = {
             "MASTER_PORT": server.given.port,
             "MASTER_USER": REPLICATION,
@@ -224,7 +233,9 @@ class Standby:
             "MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 1, MASTER_DELAY = 0",
             *options.values(),
         )
-        folder.note_life(folder.life.with_term(server_id)._replace(sealed=None, inherited=None))
+        folder.note_life(
+            folder.life.with_term(server_id)._replace(sealed=None, inherited=None, workers=None, broken_replays=0)
+        )
         session.query("START SLAVE")
         self.source, self._threads, self._question, self._answer = server_id, server.look().replicators, "", None
         self.streaming, self._leaving, self._replay = False, None, None
@@ -262,7 +273,10 @@ class Standby:
             self._replay = replay
             return
         life = folder.life._replace(relayed=gtids.text_of(end))
+        if life.workers is None:
+            life = life._replace(workers=int(seen.values["slave_parallel_threads"]))
         folder.note_life(life if replay.is_sound else life._replace(relay=""))
+        self._server.set(slave_parallel_threads=0)  # A worker crashes the server if it knows no file of the primary.
         if replay.begin(session):
             self._server.log(f"applying the relay log up to {life.relayed}")
 

@@ -121,6 +121,45 @@ def test_confirmed_transactions_survive_in_the_relay_log(pair, how):
     old.start()
 
 
+def test_a_parallel_standby_replays_its_relay_log_and_is_parallel_again_afterwards(pair):
+    primary, standby = pair.roles
+    standby.configure("slave_parallel_threads = 4")
+    standby.stop()
+    standby.start()
+    pair.whole()
+    standby.sql("STOP SLAVE SQL_THREAD", unseen=True)
+    write_unseen(pair, 50)
+    primary.crash()
+    halt(standby, standby.crash)
+    standby.start()
+    pair.until(lambda: pair.has_all(standby) and standby.condition == "entitled")
+    primary.start()
+    primary.promote()
+    pair.until(lambda: standby.sight.streaming)
+    assert standby.sql("SELECT @@slave_parallel_threads") == "4"
+    standby.configure()
+
+
+def test_a_replay_that_ends_the_server_is_given_up_beside_a_primary(pair):
+    primary, standby = pair.roles
+    hold_replay(primary, standby)
+    pair.write()
+
+    def replays():
+        return standby.log.count("vigil: applying the relay log")
+
+    for _ in range(2):
+        before = replays()
+        standby.crash()
+        standby.start()
+        pair.until(lambda before=before: replays() > before)
+    standby.crash()
+    release_replay(standby)
+    standby.start()
+    pair.whole()
+    assert replays() == before + 1
+
+
 def test_after_a_power_cut_the_relay_log_is_applied_but_proves_nothing(pair):
     primary, standby = pair.roles
     standby.sql("STOP SLAVE SQL_THREAD", unseen=True)
