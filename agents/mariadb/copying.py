@@ -15,9 +15,11 @@ import time
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from itertools import groupby
 from pathlib import Path
 from typing import Final, TypeVar
 
+from agents.mariadb import strays
 from agents.mariadb.channel import MAX_MESSAGE_BYTES, Channel
 from agents.mariadb.facts import Life
 from agents.mariadb.folder import is_used
@@ -82,7 +84,7 @@ class Copying(Background):
             disposable = superseded or self._is_unfinished
             crowded = not disposable and sum(Path(each, "mysql").exists() for each in folder.notes.kept) >= MANY_KEPT
             wanted = {folder.path: 2 * sizes[folder.path]} if crowded else sizes
-            self._check_room(wanted, aside.content(folder.path), disposable=disposable)
+            self._check_room(wanted, self._content(), disposable=disposable)
             self._total_bytes = size_bytes
             stopping()
             yield from self._stop_server()
@@ -95,6 +97,8 @@ class Copying(Background):
         # This file has the settings with which the data were written, such as the plugin with their keys.
         settings = f"--defaults-file={folder.unfinished / 'backup-my.cnf'}"
         yield from self._run(program("mariadb-backup"), settings, "--prepare", f"--target-dir={folder.unfinished}")
+        if clashing := [path for each in entries(folder.unfinished) if (path := folder.path / each.name).exists()]:
+            yield from self._set_aside(folder.path.resolve(), clashing, superseded=False, precious=True)
         for each in entries(folder.unfinished):
             each.rename(folder.path / each.name)
         yield from self._run("sync", "--file-system", folder.path)
@@ -120,18 +124,24 @@ class Copying(Background):
     def _is_unfinished(self) -> bool:
         return self._folder.notes.stage is Stage.COPYING and self._folder.unfinished.exists()
 
+    def _content(self) -> list[Path]:
+        return strays.of_database(self._folder.path, self._server.options.values.get("innodb_data_file_path", ""))
+
     def _clear(self, superseded: bool) -> Iterator[None]:
-        """Empty the data folder. It stays, because it may be a mount point."""
+        """Take the database out of its folder. That stays, because it may be a mount point or have other files."""
         folder = self._folder
         if self._is_unfinished:
-            content = [each for each in aside.content(folder.path) if each != folder.unfinished]
+            content = [each for each in self._content() if each != folder.unfinished]
             yield from self._run("rm", "-rf", "--", *content, *entries(folder.unfinished))
             return
         self.enter(Stage.CLEARING)
         self._account.make_folder(folder.path, 0o755)
         place, logs = folder.path.resolve(), folder.outer_logs(self._server.options)
         near, precious = [each for each in logs if aside.is_same_mount(each.parent, place)], is_used(place)
-        if content := aside.content(place) + near:
+        for database, found in groupby(strays.among_tables(place) if superseded else (), lambda each: each.parent):
+            self._log(f"{database} has files that are no tables")
+            yield from self._set_aside(place, list(found), superseded=False, precious=True)
+        if content := self._content() + near:
             yield from self._set_aside(place, content, superseded=superseded, precious=precious)
         far = [each for each in logs if each not in near]
         yield from self._set_logs_aside(far, superseded=superseded, precious=precious)

@@ -212,7 +212,7 @@ class Instance:
             return
         # A base backup that has never run has a label. So somebody has put these data in the place of the copy.
         if folder.notes.stage is Stage.COPYING and self.copy.database and not (folder.path / "backup_label").exists():
-            folder.note(folder.notes._replace(stage=Stage.READY, era=0, superseded=(), past=Past()))
+            folder.note(folder.notes.keeping_all()._replace(stage=Stage.READY, era=0, past=Past()))
             self.note_past()
         if known.source and folder.notes.past.restoring:
             folder.note_past(folder.notes.past._replace(restoring=False))  # It follows that primary, beyond any target.

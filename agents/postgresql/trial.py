@@ -26,8 +26,7 @@ from agents.replicated.files import entries, read
 LIMIT_S: Final = 10.0
 """A trial that takes longer proves nothing."""
 _AUTOMATIC: Final = "postgresql.auto.conf"
-_PER_SESSION: Final = "session_preload_libraries"
-"""A start does not load these. A missing one would refuse every login."""
+_PLUGINS: Final = "$libdir/plugins/"
 
 Trial = Callable[[Mapping[str, str]], str]
 """Returns why a server does not start with these settings; empty if it does."""
@@ -64,7 +63,7 @@ def objection(given: Parameters, account: Account, values: Mapping[str, str], re
 
     `removed`: the settings to leave out of postgresql.auto.conf.
     """
-    if libraries := values.get(_PER_SESSION):
+    if libraries := per_session(values):
         loaded = {"shared_preload_libraries": libraries}
         if reason := objection(given, account, loaded, removed):
             return reason
@@ -87,6 +86,14 @@ def objection(given: Parameters, account: Account, values: Mapping[str, str], re
             return ""
         reason = first_error(read(scratch / "output").splitlines())
         return re.sub(r"^(FATAL|postgres): +", "", reason) or f"postgres has ended with {process.returncode}"
+
+
+def per_session(values: Mapping[str, str]) -> str:
+    """Return the libraries that each login loads. A start does not, and a missing one would refuse every client."""
+    # PostgreSQL takes those of local_preload_libraries only from this folder.
+    names = (each.strip(' "') for each in values.get("local_preload_libraries", "").split(","))
+    local = (f'"{_PLUGINS}{each.removeprefix(_PLUGINS)}"' for each in names if each)
+    return ",".join(filter(None, (values.get("session_preload_libraries"), *local)))
 
 
 def _furnish(scratch: Path, data: Path, removed: Collection[str]) -> None:

@@ -30,9 +30,19 @@ _LOOK: Final = f"""SELECT count(*) FILTER (WHERE NOT own)
     max(wait_event_type || ' ' || wait_event) FILTER (WHERE own)
     FROM pg_stat_activity, LATERAL (SELECT application_name = '{_NAME}' AS own) probe,
         LATERAL (SELECT backend_xid IS NOT NULL AND NOT own AS writes) client WHERE backend_type = 'client backend'"""
-_READ_ONLY: Final = """SELECT name || ' is on' FROM pg_settings
-    WHERE name = 'default_transaction_read_only' AND setting = 'on'
-    AND source IN ('configuration file', 'command line')"""
+_READ_ONLY: Final = """SELECT name || ' is on' FROM pg_settings WHERE name = 'default_transaction_read_only'
+    AND (setting = 'on' AND source IN ('configuration file', 'command line') OR (
+        SELECT bool_and(EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) each WHERE setrole = 0
+            AND setdatabase IN (0, db.oid) AND each ~* '^default_transaction_read_only=(on|t|true|y|yes|1)$'))
+        FROM pg_database db WHERE datallowconn AND NOT datistemplate AND datname <> 'postgres'))
+UNION ALL SELECT 'the transaction ids are used up, and ' || datname || ' needs a VACUUM' FROM pg_database
+    WHERE age(datfrozenxid)
+        >= 2147483647 - CASE WHEN current_setting('server_version_num')::int < 140000 THEN 1000000 ELSE 3000000 END
+LIMIT 1"""
+"""The states in which no client can begin a write (PostgreSQL's manual: Preventing Transaction ID Wraparound Failures).
+
+One read-only database among others may be meant so.
+"""
 _COMMIT: Final = """BEGIN READ WRITE; SET LOCAL synchronous_commit = on;
     SELECT FROM pg_authid WHERE rolname = '{}' FOR KEY SHARE; COMMIT"""
 _HARMLESS: Final = ("28", "57")

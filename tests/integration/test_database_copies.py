@@ -89,7 +89,10 @@ def test_mariadb_with_encrypted_tables_gets_a_standby_and_a_missing_key_is_named
         for node in pair:
             node.shell(f"printf '%s\\n' {options} innodb_encrypt_log=ON encrypt_binlog=ON >> my.cnf")
         pair.begin()
+        n2.sql("SELECT 1 INTO OUTFILE 'audit.log'; USE app; SELECT 1 INTO OUTFILE 'export.csv'")
         copy_anew(pair, n2)
+        assert (n2.data / "audit.log").exists()
+        assert [file.name for each in kept(n2) for file in each.iterdir()] == ["export.csv"]
         encrypted = "SELECT COUNT(*) FROM information_schema.innodb_tablespaces_encryption WHERE name = 'app/t'"
         assert n2.sql(f"{encrypted} AND encryption_scheme") == "1"
         pair.switch(n1, n2)

@@ -163,6 +163,11 @@ def test_what_holds_the_writes_is_named_and_causes_no_failover():
         n1.sql("ALTER SYSTEM SET default_transaction_read_only = on", "SELECT pg_reload_conf()")
         named("default_transaction_read_only is on")
         n1.sql("ALTER SYSTEM RESET default_transaction_read_only", "SELECT pg_reload_conf()")
+        named("")
+        n1.sql("CREATE DATABASE app", "ALTER DATABASE app SET default_transaction_read_only = true")
+        named("default_transaction_read_only is on")
+        n1.sql("CREATE DATABASE other")
+        named("")
         for _ in range(4):
             clients.enter_context(closing(n1.connect()))
         named("all connections are in use")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from agents.postgresql import shared
-from agents.postgresql.trial import sift
+from agents.postgresql.trial import per_session, sift
 from agents.postgresql.writes import obstacle_of
 
 
@@ -45,3 +45,9 @@ def test_a_setting_that_ends_the_replication_is_named(text):
 def test_only_a_disk_is_a_reason_for_a_failover(wait, local):
     found = obstacle_of(wait, committing=True)
     assert found.text and found.is_local is local
+
+
+def test_the_libraries_of_a_login_are_tried_where_postgresql_looks_for_them():
+    values = {"session_preload_libraries": "a", "local_preload_libraries": 'b, "$libdir/plugins/c"'}
+    assert per_session(values) == 'a,"$libdir/plugins/b","$libdir/plugins/c"'
+    assert per_session({"local_preload_libraries": ""}) == ""

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from agents.mariadb import strays
 from agents.replicated import aside
 from agents.replicated.complaints import MAX_LENGTH, first_error
 
@@ -58,3 +59,15 @@ def test_any_output_gives_one_of_its_lines():
     for _ in range(500):
         lines = [" ".join(chance.choices(words, k=chance.randrange(4))) for _ in range(chance.randrange(5))]
         assert first_error(lines) in ({each.strip()[:MAX_LENGTH] for each in lines} - {""} or {""})
+
+
+def test_only_the_files_of_mariadb_make_way_for_a_new_copy(tmp_path):
+    own = ("ibdata1", "system", "aria_log.00000001", "db-bin.000007", "db-bin.index", "multi-master.info", "tc.log")
+    tables = ("app/t.frm", "app/t#P#p0.ibd", "app/db.opt", "app/log.CSV", "#vigil-copy/backup-my.cnf")
+    others = ("server_audit.log", "server_audit.log.1", "db-slow.log", "server.pem", ".ssh/id", "app/export.csv")
+    for each in (*own, *tables, *others):
+        (tmp_path / each).parent.mkdir(exist_ok=True)
+        (tmp_path / each).touch()
+    found = strays.of_database(tmp_path, "ibdata1:12M;system:1G:autoextend")
+    assert {each.name for each in found} == {*own, "app", "#vigil-copy"}
+    assert strays.among_tables(tmp_path) == [tmp_path / "app/export.csv"]
