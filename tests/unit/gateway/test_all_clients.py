@@ -82,6 +82,8 @@ primitive b ocf:heartbeat:Filesystem params device=/dev/b directory=/mnt/b fstyp
 primitive old ocf:vigil:Dummy params stat=1
 primitive x ocf:vigil:Dummy meta resource-stickiness=1
 group pair x meta resource-stickiness=1
+primitive pg ocf:vigil:PostgreSQL params pgdata=/srv/pg first_primary=n1 password=sesame
+clone pg-copies pg meta promotable=true
 primitive power stonith:fence_vigil_lab op monitor interval=1h
 property stop-all-resources=true
 """
@@ -387,6 +389,7 @@ EDITS = {
     "overlooked": (Kind.DOUBT, "configure property cluster_delay=5s", "crm_attribute -n cluster_delay -v 5s"),
     "relations": (Kind.DOUBT, "configure order back Mandatory: web db", ""),
     "agents": (Kind.MISTAKE, "resource param db set stat 1", PARAM.format("db", "stat", 1)),
+    "roles": (Kind.MISTAKE, "resource param pg set never_promoted n9", PARAM.format("pg", "never_promoted", "n9")),
     "without effect": (Kind.NO_EFFECT, "configure set pair.resource-stickiness 9", ""),
     "risks": (Kind.RISK, "resource param b set device /dev/a", PARAM.format("b", "device", "/dev/a")),
     "duels": (Kind.RISK, "configure property fencing-enabled=true", "crm_attribute -n fencing-enabled -v true"),
