@@ -137,7 +137,8 @@ class Instance:
         writers = {each.server for each in seen.state if each.server == life.server_id}
         if life.sealed is not None and seen.applied > life.sealed:
             writers |= {each.server for each in seen.position}
-        if folder.needs_relay_log():  # A replicated transaction is in both positions.
+        # A replicated transaction is in both positions, but reaches the binary log a moment earlier.
+        if folder.needs_relay_log() and not (seen.applies or seen.replicators):
             logged, replicated = (gtids.parse(seen.values[name]) for name in ("gtid_binlog_pos", "gtid_slave_pos"))
             writers |= {each.server for each in logged if each not in replicated}
         if writers.difference(life.terms):
