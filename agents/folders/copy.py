@@ -27,6 +27,8 @@ REST_S: Final = 0.2
 LOOK_S: Final = 1.0
 BLIND_S: Final = 10.0
 """Time between two full comparisons while some folders cannot be watched."""
+SERVED_S: Final = 10.0
+"""A source notes so often that it still runs. What was put on a spare before its crash is no work by hand."""
 START_S: Final = 30.0
 """A new source puts a full comparison off for so long, because that would slow the start of the service down."""
 
@@ -84,6 +86,8 @@ class Copy:
 
     def note(self, **values: Any) -> None:
         """Change the notes. A full disk must not stop the service, so a later call may have to save them."""
+        if self.notes._replace(**values) == self.notes == self._saved:  # Another thread may wait for a frozen disk.
+            return
         with self._noting, suppress(OSError):
             before, self.notes = self.notes, self.notes._replace(**values)
             if (tuple(before.position), before.leading) != (tuple(self.notes.position), self.notes.leading):
@@ -167,6 +171,8 @@ class Copy:
                 if due and self.journal.blind:
                     self.journal.watch_all()
                 self.settle(fully=due and bool(self.term or self.journal.blind))  # A spare compares with its source.
+                if self.term and abs(time.time() - self.notes.served_s) > SERVED_S:
+                    self.note(served_s=time.time())
                 self.problem = ""
             except OSError as error:
                 self.problem = str(error)
@@ -176,7 +182,15 @@ class Copy:
 
     def _begin_term(self, version: Iterable[int], history: Mapping[str, int]) -> None:
         position = [*version, self.notes.position[2] + 1, 0]
-        self.note(scope=self.scope.digest, position=position, history=history, leading=True, following=False, led=True)
+        self.note(
+            scope=self.scope.digest,
+            position=position,
+            history=history,
+            leading=True,
+            following=False,
+            led=True,
+            end=None,
+        )
         self.term = secrets.token_hex(6)
 
     def _find_ground(self) -> None:

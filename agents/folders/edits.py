@@ -25,18 +25,24 @@ _UNIT_STARTED: Final = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf"
 def edit_of(name: str, entry: Entry | None, row: Row | None, notes: Notes) -> Edit:
     """Say how a file differs from its row."""
     file = entry if entry and entry.kind != tree.FOLDER else None
+    if row is None and entry and not file:
+        return Edit(Kind.TOUCHED, entry.ctime_ns / 1e9)
     if row is None or row.mtime is None:
-        return Edit(Kind.GAINED, file.ctime_ns / 1e9) if file else Edit(Kind.TOUCHED)
-    lost = Edit(Kind.LOST, tick=row.tick if row.term == notes.term else 0)
+        return Edit(Kind.GAINED, file.ctime_ns / 1e9, file=_identity(file.stamp)) if file else Edit(Kind.TOUCHED)
+    lost = Edit(Kind.LOST, tick=row.tick if row.term == notes.term else 0, file=_identity(row.stamp))
+    noted_ns = int(row.stamp.split()[1])
     if file is None:
         # A deletion renews the time of the folder. A snapshot, a backup or a power cut leaves an earlier one.
         changed_ns = _folder_time_ns(name)
-        return Edit(Kind.DELETED, changed_ns / 1e9) if changed_ns > int(row.stamp.split()[1]) else lost
+        return Edit(Kind.DELETED, changed_ns / 1e9, file=lost.file) if changed_ns > noted_ns else lost
+    mtime = file.mtime_ns / 1e9
+    if mtime < row.mtime:
+        reverted = Edit(Kind.REVERTED, file.ctime_ns / 1e9, file=_identity(file.stamp))
+        return reverted if file.ctime_ns > noted_ns else lost._replace(file="")
     # After a power cut, a file that was never flushed can have its name, but no content.
-    if file.mtime_ns / 1e9 < row.mtime or (file.size == 0 < row.size and file.mtime_ns / 1e9 == row.mtime):
-        return lost
-    is_equal = (file.size, file.mtime_ns / 1e9) == (row.size, row.mtime)
-    return Edit(Kind.TOUCHED) if is_equal else Edit(Kind.GAINED, file.ctime_ns / 1e9)
+    if mtime == row.mtime and file.size in (0, row.size):
+        return Edit(Kind.TOUCHED) if file.size == row.size else lost._replace(file="")
+    return Edit(Kind.GAINED, file.ctime_ns / 1e9, file=_identity(file.stamp))
 
 
 def weigh(scope: Scope, ledger: Ledger, notes: Notes, edits: Mapping[str, Edit], units: Sequence[str]) -> Evidence:
@@ -52,6 +58,12 @@ def weigh(scope: Scope, ledger: Ledger, notes: Notes, edits: Mapping[str, Edit],
         intact=[tick for name, tick in newest.items() if name not in lost],
     )
     return rules.judge(notes, disk, lambda since_s, until_s: _has_started(tuple(units), since_s, until_s))
+
+
+def _identity(stamp: str) -> str:
+    """Return the parts of a file's stamp that a rename keeps."""
+    inode, _, *rest = stamp.split()
+    return " ".join((inode, *rest))
 
 
 def _folder_time_ns(name: str) -> int:

@@ -249,6 +249,7 @@ class Keeper:
             with suppress(OSError):  # A full disk is a good reason to move.
                 self._copy.settle_all()
             self._end = self._copy.journal.drain()
+            self._copy.note(end=self._end)
             # A node that cannot store the record is cut off. To the others, that is a crash.
             with suppress(NotNow):
                 _keep_trying(partial(self._await_spares, self._end, deadline - PATIENCE_S), deadline - PATIENCE_S)
@@ -344,7 +345,9 @@ class Keeper:
         if copy.unmounted:
             return f"has not mounted {', '.join(copy.unmounted)}"
         unrepaired = copy.health is Health.OLD and (self._spare is None or self._spare.error)
-        lost = [name for name, each in copy.edits.copy().items() if each.kind in (Kind.LOST, Kind.DELETED)]
+        lost = [
+            name for name, each in copy.edits.copy().items() if each.kind in (Kind.LOST, Kind.DELETED, Kind.REVERTED)
+        ]
         if unrepaired and lost:
             return f"lacks the last version of {min(lost)}" + (f" and of {len(lost) - 1} more" if lost[1:] else "")
         if copy.problem:

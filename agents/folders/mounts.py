@@ -11,6 +11,7 @@ import os
 import re
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from functools import cached_property
 from itertools import chain
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -64,17 +65,30 @@ def missing(scope: Scope, known: Collection[str] = ()) -> list[str]:
     return sorted(point for point in {*known, *listed} - mounted().keys() if point and matters(scope, point))
 
 
-def is_own(name: str, *, beside: str) -> bool:
-    """Return whether a name is on a disk of this node: on that of another name, or on a local one in fstab(5).
+class Disks:
+    """The file systems at one moment. They are read when they are first needed."""
 
-    The cluster may mount any other file system, and a look at a remote one can hang.
-    """
-    kinds = mounted()
-    own, other = (
-        max((each for each in kinds if is_within(path, each)), key=len, default="/") for path in (name, beside)
-    )
-    listed = {"/", *(point for point, _, options in _table("/etc/fstab") if "noauto" not in options.split(","))}
-    return own == other or (own in listed and not _REMOTE.match(kinds.get(own, "")))
+    def is_own(self, name: str, *, beside: str) -> bool:
+        """Return whether a name is on a disk of this node: on that of another name, or on one that it mounts itself.
+
+        The cluster may mount any other file system, and a look at a remote one can hang.
+        """
+        return (point := self._point_of(name)) in self._own or point == self._point_of(beside)
+
+    @cached_property
+    def _kinds(self) -> dict[str, str]:
+        return mounted()
+
+    @cached_property
+    def _own(self) -> set[str]:
+        listed = {point for point, _, options in _table("/etc/fstab") if "noauto" not in options.split(",")}
+        local = {point: kind for point, kind in self._kinds.items() if not _REMOTE.match(kind)}
+        return {"/", *(point for point, kind in local.items() if point in listed or kind == "zfs")}
+
+    def _point_of(self, name: str) -> str:
+        while name != "/" and name not in self._kinds:
+            name = parent_of(name)
+        return name
 
 
 def matters(scope: Scope, point: str) -> bool:

@@ -25,6 +25,8 @@ from agents.syscalls import by_library
 
 FLUSH_EACH: Final = 50
 """For more files than this, one flush of the whole file system is faster."""
+MAX_GROWN_BYTES: Final = 1 << 20
+"""The bin does not keep a larger file that has only grown, or has only got other rights."""
 
 
 class Placer:
@@ -118,7 +120,7 @@ class Placer:
             if (found := tree.entry_at(path, name)) is None:
                 os.unlink(path)
                 return False
-            known = found.kind == tree.FOLDER or self._is_known(found, row)
+            known = found.kind == tree.FOLDER or self._is_known(path, found, row)
             self._keep(path, name, DELETED if known else ASIDE)
             if found.kind == tree.FOLDER:
                 self._remove_folder(path, found)
@@ -147,11 +149,13 @@ class Placer:
                 if causes := self.remove(list(tree.walk(Scope((name,))))):
                     raise OSError(min(causes.values()))
             elif old and old.kind != tree.FOLDER:
-                if not _has_all_of(fresh, old, staged):
-                    self._keep(path, name, REPLACED if self._is_known(old, self._copy.ledger.row(name)) else ASIDE)
-                elif old.version == fresh.version:  # It may be locked.
+                whole = _has_all_of(fresh, old, staged)
+                if whole and old.version == fresh.version:  # It may be locked.
                     flush([name] if old.kind == tree.FILE else [])
                     return old
+                if not whole or old.size <= MAX_GROWN_BYTES:
+                    known = whole or self._is_known(path, old, self._copy.ledger.row(name))
+                    self._keep(path, name, REPLACED if known else ASIDE)
             if fresh.kind == tree.FOLDER:
                 _make_like(new, name)
                 set_time(entry)
@@ -161,10 +165,11 @@ class Placer:
             untouched = placed and (placed.kind == tree.FOLDER or placed.version == fresh.version)
             return placed if untouched else None
 
-    def _is_known(self, found: Entry, row: Row | None) -> bool:
-        # The removal of a lock changes the stamp, and so does a failed attempt.
-        unlocked = row and found.name in self._failed and (row.size, row.mtime) == (found.size, found.mtime_ns / 1e9)
-        return rules.is_superseded(row, row.stamp if row and unlocked else found.stamp, self._history)
+    def _is_known(self, path: str, found: Entry, row: Row | None) -> bool:
+        # A stamp also changes when a lock is removed, and when another name of the file goes to the bin.
+        excused = found.name in self._failed or os.lstat(path).st_nlink > 1
+        is_equal = row and excused and (row.size, row.mtime) == (found.size, found.mtime_ns / 1e9)
+        return rules.is_superseded(row, row.stamp if row and is_equal else found.stamp, self._history)
 
     def _keep(self, path: str, name: str, part: str) -> None:
         try:

@@ -17,6 +17,7 @@ Clocks only decide whether such work is later than the cluster's own.
 
 from __future__ import annotations
 
+import hashlib
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -55,6 +56,7 @@ class Notes(NamedTuple):
     at the beginning of the last term, the number of that term, and the tick. `leading`: the application may have
     changed files since the last entry in the ledger. `following`: the keeper may have. `led`: the last term was this
     node's own. `changed_s`: when the position or the role has last changed. `mounts`: those that the service has used.
+    `served_s`: a time at which it was still the source. `end`: the last tick of the service, after a demotion.
     """
 
     record: str = ""
@@ -66,6 +68,8 @@ class Notes(NamedTuple):
     following: bool = False
     led: bool = False
     changed_s: float = 0
+    served_s: float = 0
+    end: int | None = None
 
     @property
     def was_source(self) -> bool:
@@ -103,17 +107,24 @@ class Kind(StrEnum):
 
     GAINED = "new or changed"
     DELETED = "deleted"
+    RENAMED = "renamed"
+    REVERTED = "restored"
+    """Somebody has put an older version in its place."""
     LOST = "lost or older"
     TOUCHED = "touched"
     """Its content is the same, or it is a folder."""
 
 
 class Edit(NamedTuple):
-    """`time_s`: when it was made. `tick`: the one in the last term at which a lost file was seen."""
+    """`time_s`: when it was made. `tick`: the one in the last term at which a lost file was seen.
+
+    `file` has inode, time and size. So it is equal for the old and the new name of a renamed file.
+    """
 
     kind: Kind
     time_s: float = 0
     tick: int = 0
+    file: str = ""
 
 
 class Disk(NamedTuple):
@@ -146,6 +157,7 @@ class Evidence(NamedTuple):
     lost: int = 0
     floor: int | None = None
     summary: str = ""
+    digest: str = ""
 
 
 class Report(NamedTuple):
@@ -171,6 +183,10 @@ class Report(NamedTuple):
     """The last time at which it is known to have been, or to have followed, a running source."""
     resting: bool = False
     """Its instance is stopped. The health comes from an examination."""
+    end: int | None = None
+    """The last tick of its service. Later changes are not the service's."""
+    digest: str = ""
+    """It is equal for equal work, as when one package was installed on both nodes."""
 
     @property
     def runs(self) -> bool:
@@ -207,24 +223,45 @@ def judge(notes: Notes, disk: Disk, has_started: Callable[[float, float], bool])
     """Judge a disk. `has_started` says whether the service was started on this node between two times."""
     if not notes.scope:
         return Evidence(Health.INCOMPLETE)
+    disk = disk._replace(edits=_with_renames(disk.edits))
     counts = Counter(each.kind for each in disk.edits.values())
     health = _health(notes, disk, counts)
-    # Only the source deletes on purpose. An emptied one counts as damaged.
-    kinds = (Kind.GAINED, Kind.DELETED) if notes.was_source and health is not Health.OLD else (Kind.GAINED,)
-    # An older file is one whose deletion a power cut has undone.
-    times = [each.time_s for each in disk.edits.values() if each.kind in kinds]
-    times = [each for each in times if each > notes.changed_s - SLACK_S]
+
+    def times_of(*kinds: Kind) -> list[float]:
+        # An earlier change is one that a power cut has undone.
+        earliest_s = notes.changed_s - SLACK_S
+        return [each.time_s for each in disk.edits.values() if each.kind in kinds and each.time_s > earliest_s]
+
+    # Missing files on a spare, and most files of a source, count as deleted on purpose only if the service has run.
+    times = times_of(Kind.GAINED, *((Kind.RENAMED, Kind.REVERTED) if notes.was_source else ()))
+    deleted, trusted = times_of(Kind.DELETED), notes.was_source and health is not Health.OLD
+    if trusted or _work(notes, disk, deleted, 0, has_started) is Work.SERVED:
+        times += deleted
     work, lost, floor = _work(notes, disk, times, counts[Kind.GAINED], has_started), counts[Kind.LOST], None
     if health is Health.SHAKEN and notes.was_source:
         by_hand = work in (Work.STRAY, Work.SERVED)
-        floor = (0 if lost >= MANY else None) if by_hand else _floor(disk, len(times))
-    return Evidence(health, work, max(times, default=0), lost, floor, _summary(disk.edits, counts))
+        # Older versions beside lost files are what a backup leaves.
+        floor = (0 if lost >= MANY or counts[Kind.REVERTED] else None) if by_hand else _floor(disk, len(times))
+    return Evidence(health, work, max(times, default=0), lost, floor, *_described(disk.edits, counts, work))
+
+
+def _with_renames(edits: Mapping[str, Edit]) -> dict[str, Edit]:
+    """Mark the old names of renamed files. Date each new file by its new folders, too: a move keeps its own times."""
+    present, found = {each.file for each in edits.values() if each.kind is Kind.GAINED} - {""}, dict(edits)
+    for name, each in edits.items():
+        if each.kind in (Kind.DELETED, Kind.LOST) and each.file in present:
+            found[name] = each._replace(kind=Kind.RENAMED)
+        folder = name
+        while each.kind is Kind.GAINED and (folder := folder.rpartition("/")[0]) in edits:
+            found[name] = found[name]._replace(time_s=max(found[name].time_s, edits[folder].time_s))
+    return found
 
 
 def _health(notes: Notes, disk: Disk, counts: Mapping[Kind, int]) -> Health:
     missing = counts[Kind.LOST] + counts[Kind.DELETED]
-    lost = counts[Kind.LOST] if notes.was_source else missing
-    if disk.emptied or (missing > 1 and 2 * missing > disk.files) or (lost >= MANY and not notes.leading):
+    lost = counts[Kind.LOST] if notes.was_source else missing + counts[Kind.REVERTED]
+    many = (lost >= MANY and not notes.leading) or counts[Kind.REVERTED] >= MANY
+    if disk.emptied or (missing > 1 and 2 * missing > disk.files) or many:
         return Health.OLD
     if lost:
         return Health.SHAKEN
@@ -256,18 +293,24 @@ def _floor(disk: Disk, unnoted: int) -> int | None:
     return None
 
 
-def _summary(edits: Mapping[str, Edit], counts: Mapping[Kind, int]) -> str:
+def _described(edits: Mapping[str, Edit], counts: Mapping[Kind, int], work: Work) -> tuple[str, str]:
+    """Return the summary and the digest of some work."""
+    if work is Work.NONE:
+        return "", ""
+    changes = ((name, each.kind, each.file.partition(" ")[2]) for name, each in edits.items())
+    digest = hashlib.sha256(ascii(sorted(each for each in changes if each[1] is not Kind.TOUCHED)).encode())
     parts = []
-    for kind in (Kind.GAINED, Kind.DELETED, Kind.LOST):
+    for kind in (Kind.GAINED, Kind.RENAMED, Kind.DELETED, Kind.REVERTED, Kind.LOST):
         if count := counts[kind]:
             name = min(name for name, each in edits.items() if each.kind is kind)
             parts.append(f"{count} {kind} files, such as {name}" if count > 1 else f"the {kind} file {name}")
-    return ", and ".join(parts)
+    return ", and ".join(parts), digest.hexdigest()[:16]
 
 
 def report(notes: Notes, evidence: Evidence) -> Report:
     """Return the report of a copy that is not the source."""
-    return Report(position=notes.position, crashed=notes.leading, served_s=notes.changed_s, **evidence._asdict())
+    known = Report(position=notes.position, crashed=notes.leading, served_s=max(notes.changed_s, notes.served_s))
+    return known._replace(end=notes.end if notes.led else None, **evidence._asdict())
 
 
 def condition(me: str, record: Record | None, reports: Mapping[str, Report], chosen: Collection[str]) -> Condition:
@@ -300,7 +343,9 @@ def rivals(me: str, record: Record, reports: Mapping[str, Report]) -> list[str]:
         return []
 
     def is_rival(node: str, other: Report) -> bool:
-        if other.work == Work.SERVED and other.worked_s > own.served_s:
+        if own.digest and other.digest == own.digest:
+            other = other._replace(work=Work.NONE)
+        if other.work == Work.SERVED and other.worked_s > max(each.served_s for each in reports.values()):
             return True
         if node == record.primary:
             return _has_more(other, own)
@@ -324,9 +369,13 @@ def _has_more(source: Report, spare: Report) -> bool:
     """Return whether the last source has changes that a spare in the record lacks."""
     if source.work in (Work.STRAY, Work.SERVED):
         return True
-    if not source.crashed or source.health not in (Health.CRASHED, Health.SHAKEN) or _reaches_floor(spare, source):
+    # A shaken source of version 0.3.0 names no lost files, and leaves the service to each spare.
+    usable = source.health in _WHOLE or (source.health == Health.SHAKEN and source.lost)
+    if not usable or _reaches_floor(spare, source):
         return False
     theirs, mine = tuple(source.position), tuple(spare.position)
+    if source.end is not None and not source.crashed:
+        theirs = (*theirs[:3], source.end)
     return theirs > mine or (theirs == mine and source.work == Work.LEFT)
 
 

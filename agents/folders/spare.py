@@ -198,11 +198,13 @@ class _Session:
 
     def _note_unsent(self, offer: dict[str, Any], end: dict[str, Any]) -> None:
         answered = {*end["gone"], *(each[0] for each in offer["entries"])}
-        links = {name: target for name, target in self._outward.items() if name not in answered and tree.look(name)}
+        links = {name: target for name, target in self._outward.items() if name not in answered}
         links |= offer.get("outward", {})
-        self._outward = {name: target for name, target in links.items() if not outward.has_files(target)}
+        self._outward = outward.unmatched({name: target for name, target in links.items() if tree.look(name)})
         self._spare.unsent = {
-            **{name: f"it leads to {target}, which is not copied" for name, target in self._outward.items()},
+            **{
+                name: f"it leads to {target.rstrip('/')}, which is not copied" for name, target in self._outward.items()
+            },
             **dict.fromkeys(end.get("covered", ()), "a mount hides its files on the primary"),
             **dict.fromkeys(self._links, "it has become a link on the primary, and links are never followed"),
             **end.get("stuck", {}),

@@ -129,6 +129,10 @@ def test_a_file_arrives_only_when_it_is_closed(nodes: Nodes) -> None:
         file.write(b" and half")
     caught_up(a, b)
     assert (b.shop / "one").read_text() == "half and half"
+    with (a.shop / "two").open("a") as file:
+        file.write(" and more")
+    caught_up(a, b)
+    assert b.shelved("replaced") == {"one": "one", "two": "two"}
 
 
 def test_a_log_that_keeps_growing_does_not_hold_the_last_transfer_up(nodes: Nodes) -> None:

@@ -97,6 +97,52 @@ def test_a_primary_from_a_snapshot_does_not_serve() -> None:
     assert may_serve(ALONE, a=whole, b=Report(position=(1, 1, 1, 100))) == ""
 
 
+def test_a_spare_from_a_snapshot_does_not_serve() -> None:
+    primary = copy("primary")._replace(end=90)
+    assert may_serve(PAIR, a=primary, b=copy("spare", tick=3)) == "a"
+    assert may_serve(PAIR, a=in_standby(primary), b=copy("spare", tick=3)) == ""
+    assert may_serve(PAIR, a=in_standby(primary), b=copy("spare", tick=90)) == "b"
+
+
+def test_an_older_version_by_hand_is_work_and_a_backup_is_unclear() -> None:
+    older = [Edit(Kind.REVERTED, LATER_S)]
+    assert may_serve(PAIR, a=copy("primary", *older), b=copy("spare")) == "a"
+    assert may_serve(PAIR, a=copy("primary", *older * 20), b=copy("spare")) == ""
+    assert may_serve(PAIR, a=copy("primary", *older, *lost(99, 100)), b=copy("spare")) == ""
+
+
+def test_most_jobs_that_the_service_has_done_by_hand_do_not_return() -> None:
+    assert may_serve(PAIR, a=copy("primary", *deleted(400), started=True), b=copy("spare")) == ""
+
+
+def test_a_package_on_a_spare_does_not_stop_an_idle_primary_after_its_crash() -> None:
+    primary = copy("crashed primary")._replace(served_s=LATER_S + 10)
+    assert may_serve(ALONE, a=primary, b=in_standby(copy("spare", *new(20)))) == "a"
+
+
+def test_jobs_that_the_service_has_done_on_a_spare_do_not_return() -> None:
+    assert may_serve(PAIR, a=copy("primary"), b=copy("spare", *deleted(5), started=True)) == "b"
+    assert may_serve(PAIR, a=copy("primary"), b=copy("spare", *deleted(15), started=True)) == ""
+
+
+def test_the_same_package_on_both_nodes_blocks_nothing() -> None:
+    def package(inode: int, size: int) -> list[Edit]:
+        return [Edit(Kind.GAINED, LATER_S, file=f"{inode} 77 {size}")] * 12
+
+    assert may_serve(PAIR, a=copy("primary", *package(1, 5)), b=copy("spare", *package(2, 5))) == "ab"
+    assert may_serve(PAIR, a=copy("primary", *package(1, 5)), b=copy("spare", *package(2, 6))) == ""
+
+
+def test_a_prepared_folder_that_is_moved_in_is_work() -> None:
+    notes = Notes(scope="x", led=True, changed_s=ENDED_S)
+    edits = {
+        "/srv/new": Edit(Kind.TOUCHED, LATER_S),
+        "/srv/new/in": Edit(Kind.TOUCHED, 5),
+        "/srv/new/in/a": new(1, 5)[0],
+    }
+    assert rules.judge(notes, Disk(edits, 500), lambda *_: False).work == Work.STRAY
+
+
 def test_one_lost_file_does_not_make_a_copy_old() -> None:
     assert may_serve(ALONE, a=copy("primary", *lost(5)), b=in_standby(copy("spare"))) == "a"
     assert may_serve(PAIR, a=copy("crashed primary", *lost(5), intact=(99, 100)), b=copy("spare", tick=50)) == "a"
@@ -131,7 +177,9 @@ def test_the_floor_is_where_a_spare_begins_to_lack_less() -> None:
 
 def test_a_keeper_of_0_3_0_and_a_new_one_never_both_wait() -> None:
     for health, tick in itertools.product((Health.SOUND, Health.CRASHED, Health.SHAKEN, Health.OLD), (50, 100)):
-        assert "b" in may_serve(PAIR, a=Report(True, health, (1, 1, 1, 100)), b=copy("spare", tick=tick))
+        yields = health in (Health.SHAKEN, Health.OLD)
+        serving = may_serve(PAIR, a=Report(True, health, (1, 1, 1, 100)), b=copy("spare", tick=tick))
+        assert ("b" if yields else "a") in serving
 
 
 def test_the_report_says_what_differs() -> None:

@@ -6,15 +6,17 @@ import os
 import random
 import shutil
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
-from agents.folders import resting, scan, tree
+from agents.folders import outward, resting, scan, tree
 from agents.folders.copy import Copy, row_for
 from agents.folders.ledger import Ledger
+from agents.folders.placing import Placer
 from agents.folders.rules import Health, Report, Work
 from agents.folders.scope import Scope
 from agents.folders.witnesses import Witnesses
@@ -56,6 +58,45 @@ def test_files_that_were_only_copied_to_another_disk_are_no_work(source: Copy, s
     source.resign()
     shutil.copytree(shop.rename(shop.with_name("former")), shop)
     assert (examined(source).health, examined(source).work) == (Health.EDITED, Work.NONE)
+
+
+def test_a_renamed_folder_has_lost_nothing(source: Copy, shop: Path) -> None:
+    (shop / "up").mkdir()
+    for number in range(20):
+        (shop / str(number)).rename(shop / f"up/{number}")
+    source.resign()
+    (shop / "up").rename(shop / "media")
+    os.utime(shop, (later_s := time.time() + 1, later_s))
+    assert (examined(source).health, examined(source).work) == (Health.EDITED, Work.SERVED)
+
+
+def test_a_file_that_a_person_has_set_back_is_work(source: Copy, shop: Path) -> None:
+    source.resign()
+    noted_ns = (shop / "3").stat().st_ctime_ns
+    while (shop / "3").stat().st_ctime_ns == noted_ns:
+        os.utime(shop / "3", (1, 1))
+    assert (examined(source).health, examined(source).summary) == (Health.EDITED, f"the restored file {shop}/3")
+
+
+def test_all_names_of_a_hard_link_go_to_the_bin(source: Copy, shop: Path) -> None:
+    names = [shop / f"link{number}" for number in range(50)]
+    for name in names:
+        os.link(shop / "3", name)
+    source.resign()
+    Placer(source, "later", source.notes.history).remove([tree.look(str(name)) for name in names])
+    assert len(list(source.home.glob("deleted/**/link*"))) == len(names) and not (source.home / "aside").exists()
+
+
+def test_links_that_lead_out_are_checked_on_the_spare(shop: Path) -> None:
+    (shop.parent / "second").symlink_to("/usr")
+    ends = {"file": "/etc/passwd", "twice": "../second/share", "inner": "3", "none": "/no/such", "loop": "../loop"}
+    (shop.parent / "loop").symlink_to("loop")
+    for name, target in ends.items():
+        (shop / name).symlink_to(target)
+    found = outward.targets(scope := Scope((str(shop),)), tree.walk(scope))
+    assert found == {f"{shop}/file": "/etc/passwd", f"{shop}/twice": "/usr/share/"} and not outward.unmatched(found)
+    (shop.parent / "second").unlink()
+    assert list(outward.unmatched(found)) == [f"{shop}/twice"]
 
 
 def test_a_node_without_a_ledger_is_incomplete_and_stays_untouched(shop: Path) -> None:

@@ -26,7 +26,7 @@ def report(health: str = "sound", tick: int = 9, serial: int = 1, informed: bool
     ("reports", "ranking"),
     [
         ({"a": report(), "b": report()}, "ab"),
-        ({"a": report("crashed"), "b": report(tick=3)}, "ab"),
+        ({"a": report("crashed"), "b": report(tick=3)}, "a"),
         ({"b": report(tick=3), "c": report()}, "cb"),
         ({"b": report("edited"), "c": report()}, "cb"),
         ({"a": report(tick=3), "b": report()}, "b"),
