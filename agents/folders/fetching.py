@@ -19,6 +19,8 @@ from agents.folders.tree import Entry
 
 BATCH_FILES, BATCH_BYTES = 2000, 64 << 20
 """The most for one run of rsync. The disk needs room for a batch beside its former versions."""
+GROWTH_BYTES: Final = 256 << 20
+"""A batch may grow by so much beyond twice its size. Then its files have to be offered again."""
 SMALL_BYTES: Final = 1 << 20
 """If such a file does not fit, the disk is full. If a larger one does not, that is its own problem."""
 NO_ROOM: Final = (os.strerror(errno.ENOSPC), os.strerror(errno.EDQUOT))
@@ -135,7 +137,8 @@ class Fetcher:
                 self._fail(batch[0].name, cause, began)
                 return
         self._link.send(fetch=[each.name for each in batch])
-        complaint, verdict = rsync.receive(self._link, staged, filled=filled), self._link.receive()
+        limit = GROWTH_BYTES + (0 if filled else 2 * sum(each.size for each in batch))
+        complaint, verdict = rsync.receive(self._link, staged, filled=filled, limit=limit), self._link.receive()
         complaint = complaint if complaint.startswith("rsync:") else verdict["complaint"] or complaint
         spoilt, grown = set(verdict["spoilt"]), verdict["grown"]
         torn = {e.name for e in batch if e.name in grown and not placing.cut_to(e, staged, grown[e.name])}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import select
 import socket
@@ -115,8 +116,11 @@ class Link:
             raise ConnectionRefusedError(str(message["refused"]))
         return message
 
-    def relay(self, output: int, intake: socket.socket) -> None:
-        """Connect a process with that of the other end, until both have ended. An empty frame marks an end."""
+    def relay(self, output: int, intake: socket.socket, limit: float = math.inf) -> None:
+        """Connect a process with that of the other end, until both have ended. An empty frame marks an end.
+
+        Raise OSError if more than `limit` bytes arrive.
+        """
         outgoing, incoming, sending, receiving = b"", b"", True, True
         self._tls.setblocking(False)
         intake.setblocking(False)
@@ -129,6 +133,8 @@ class Link:
                         receiving = False
                         with suppress(OSError):
                             intake.shutdown(socket.SHUT_WR)
+                    elif (limit := limit - len(frame)) < 0:
+                        raise OSError("a file has become much larger during its transfer")
             wanted = {
                 self._tls.fileno(): select.POLLIN * (receiving and not incoming) | select.POLLOUT * bool(outgoing),
                 output: select.POLLIN * (sending and not outgoing),

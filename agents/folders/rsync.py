@@ -6,6 +6,7 @@ Only the letters with which rsync announces its abilities come from the other en
 
 from __future__ import annotations
 
+import math
 import os
 import re
 import signal
@@ -45,10 +46,11 @@ def send(link: Link, names: Iterable[str]) -> str:
             return _complaint(process, errors)
 
 
-def receive(link: Link, into: str, *, filled: bool = False) -> str:
+def receive(link: Link, into: str, *, filled: bool = False, limit: int | None = None) -> str:
     """Receive files below a folder. The present ones are only read, so that just their changes have to travel.
 
-    `filled`: the folder has their content already, so only their attributes travel.
+    `filled`: the folder has their content already, so only their attributes travel. `limit`: the most bytes to take. A
+    file can get huge holes at any moment, and rsync would send their zeros for hours.
     """
     if not _ABILITIES.fullmatch(abilities := link.receive()["abilities"]):
         raise ValueError(f"rsync's abilities are {abilities!r}; expected letters such as e.LsfxCIvu")
@@ -56,10 +58,11 @@ def receive(link: Link, into: str, *, filled: bool = False) -> str:
         errors = stack.enter_context(os.fdopen(memory_file("rsync"), "w+b"))
         ours, theirs = map(stack.enter_context, socket.socketpair())
         options = _OPTIONS.replace("I", "") if filled else _OPTIONS
-        words = ("--server", options + abilities, "--size-only" if filled else "--copy-dest=/", ".", ".")
+        largest = () if filled or limit is None else (f"--max-size={limit}",)
+        words = ("--server", options + abilities, "--size-only" if filled else "--copy-dest=/", *largest, ".", ".")
         with _running(words, errors, stdin=theirs, stdout=theirs, cwd=into) as process:
             theirs.close()
-            link.relay(ours.fileno(), stack.enter_context(ours.dup()))
+            link.relay(ours.fileno(), stack.enter_context(ours.dup()), limit or math.inf)
             return _complaint(process, errors)
 
 
