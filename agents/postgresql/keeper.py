@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.measurement import Measurement
+from agents.postgresql.cancellations import Cancellations
 from agents.postgresql.instance import Instance
 from agents.postgresql.logical import LogicalSlots
 from agents.postgresql.parameters import Parameters
@@ -60,10 +61,13 @@ class Keeper(Keeping):
         self._sight = "", 0.0
         self._primary: Primary | None = None
         self._writes = Writes(server)
+        self._cancellations = Cancellations(server)
 
     # --- a round
 
     def round(self) -> None:
+        if self._instance.is_writable:  # This comes first, because a node that is cut off may get no view.
+            self._cancellations.secure()
         self._try_round(self._server.log)
         if self._instance.failure:
             self._show()

@@ -32,9 +32,6 @@ PATIENCE_S: Final = 1.0
 """Time after which a shutdown or a promotion wakes processes that somebody has suspended."""
 IMMEDIATE_S: Final = 3.0
 """Time for an immediate shutdown. SIGKILL follows."""
-SEARCHED_BYTES: Final = 1 << 20
-"""The end of a log in which the agent looks for cancelled commits."""
-_CANCELLED: Final = "canceling wait for synchronous replication"
 _TOO_MANY_CONNECTIONS: Final = "53300"
 _SESSION: Final = {
     "database": "postgres",
@@ -276,16 +273,6 @@ class Server:
         lines = "\n".join(last_lines(self.given.log_path)[-8:]) if self.given.log_path.exists() else ""
         errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) +(?!the database system is|terminating)(.*)", lines)
         return f"{f': {errors[-1]}' if errors else ''} (see {self.given.log_path})"
-
-    def has_cancelled_a_wait(self) -> bool:
-        """Return whether the log of the last term shows a commit whose client was told of it without a standby.
-
-        A client that cancels its waiting commit gets a warning, and success.
-        """
-        collected = (line.partition(" ")[2] for line in read(self.folder.path / "current_logfiles").splitlines())
-        logs = (self.given.log_path, *(self.folder.path / each for each in collected))
-        ends = ("\n".join(last_lines(each, SEARCHED_BYTES)) for each in logs if each.is_file())
-        return any(_CANCELLED in each.rpartition("is ready to accept connections")[2] for each in ends)
 
     def connection_error(self) -> str:
         """Return why a standby could not connect or stream, according to the end of its log."""

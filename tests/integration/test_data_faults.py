@@ -4,15 +4,21 @@ from collections.abc import Iterator
 
 import pytest
 from data_faults import folders
-from data_faults.services import SERVICES
+from data_faults.administrator import DATA
+from data_faults.services import SERVICES, sh
 from data_faults.site import Site, built
-from data_faults.trial import Check, Trial
+from data_faults.trial import Check, Recovery, Trial
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "nft")]
 
 
 POWER_CUTS = "crash:0 served power-cut"
 """The first cut asks the standby for all writes. The second one asks the disks, and the records of the failover."""
+CANCEL = """cd /; sql() {{ runuser -u postgres -- psql -Atc "$1"; }}
+sql 'CREATE TABLE only_here ()' &
+until sql "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ '^CREATE' AND wait_event = 'SyncRep'" |
+    grep -q t; do sleep 0.1; done
+wait; timeout 120 sh -c 'until grep -q "has cancelled a commit" {}; do sleep 0.1; done'"""
 
 
 def survives(site: Site, steps: str, kind: type[Trial] = Trial) -> None:
@@ -32,6 +38,20 @@ class TestPostgresql:
     @pytest.mark.workload("PostgreSQL")
     def test_power_cuts_lose_no_row(self, site: Site) -> None:
         survives(site, POWER_CUTS)
+
+    @pytest.mark.extended
+    def test_a_cancelled_commit_is_kept_after_a_power_cut(self) -> None:
+        with built(SERVICES["postgresql"]) as site:
+            lab, primary = site.lab, Recovery(site).primary()
+            lab.crm(primary, "--force", "--wait", "resource", "param", "db", "set", "standby_timeout", "300s")
+            primary = Recovery(site).primary()
+            site.lag(lab.other(primary))
+            assert "CREATE TABLE" in sh(lab, primary, CANCEL.format(site.service.logs))
+            site.crash(primary)
+            lab.wait(lambda: primary in lab.fenced_since(0), "the primary is not fenced")
+            site.heal()
+            lab.wait(lambda: "data-kept-aside" in str(site.status(lab.other(primary))), "no data are kept")
+            assert sh(lab, primary, f"grep -rl only_here {DATA}.aside-*/pg_wal")
 
     @pytest.mark.extended
     @pytest.mark.parametrize(
