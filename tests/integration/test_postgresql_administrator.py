@@ -36,6 +36,7 @@ def pair():
         yield group
 
 
+@pytest.mark.extended
 def test_unlogged_tables_and_lowered_limits_survive_adoption_and_restart():
     with group_of() as pair:
         n1, n2 = pair
@@ -222,6 +223,7 @@ def test_a_recovery_target_counts_for_the_restore_only(pair, file):
     pair.whole()
 
 
+@pytest.mark.extended
 def test_a_copy_of_the_stopped_files_is_restored_to_its_target(pair):
     n1, _ = pair
     pair.stop()
@@ -271,6 +273,7 @@ def test_a_demotion_does_not_wait_for_the_archive_and_leaves_no_gap_in_it():
         pair.until(lambda: all((n1.home / "archive" / name).exists() for name in segments))
 
 
+@pytest.mark.extended
 def test_a_promotion_does_not_wait_for_a_hanging_restore_command(pair):
     n1, n2 = pair
     n2.sql("ALTER SYSTEM SET restore_command = 'sleep 3600'", "SELECT pg_reload_conf()")
@@ -278,6 +281,7 @@ def test_a_promotion_does_not_wait_for_a_hanging_restore_command(pair):
     assert pair.has_all(n2)
 
 
+@pytest.mark.extended
 def test_the_agent_returns_to_a_replaced_pg_hba_and_names_a_wrong_password(pair):
     n1, n2 = pair
     for node in pair:
@@ -324,6 +328,7 @@ def test_a_primary_that_restarts_without_the_cluster_takes_writes_again(pair):
     assert "vigil: copy from" not in n1.log
 
 
+@pytest.mark.extended
 def test_a_foreign_timeline_in_the_archive_keeps_no_copy_from_starting(pair):
     n1, _ = pair
     n1.shell(r"mkdir archive; printf '1\t0/100000\tdrill\n' | tee archive/00000002.history > archive/00000003.history")

@@ -260,6 +260,7 @@ def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():
         assert "never promoted" in n2.ask("promote")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", ["postgresql.auto.conf", "more.conf"])
 def test_a_restore_from_a_delayed_copy_ends_before_the_mistake(file):
     with group_of(delayed="n2=1h") as pair:
@@ -307,6 +308,7 @@ def test_commits_wait_for_any_one_standby_and_the_other_fetches_them_at_its_prom
         assert group.has_all(n1)
 
 
+@pytest.mark.extended
 @pytest.mark.needs(f"{NEWEST}/postgres")
 def test_a_logical_slot_with_failover_survives_a_switch_and_a_crash_and_another_is_named():
     changes = "SELECT data FROM pg_logical_slot_get_changes('feed', NULL, NULL)"
@@ -359,6 +361,7 @@ def test_a_planned_switch_of_asynchronous_copies_needs_the_last_write():
         pair.whole()
 
 
+@pytest.mark.extended
 def test_load_balancers_see_the_role():
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
@@ -380,6 +383,7 @@ def test_load_balancers_see_the_role():
         pair.until(lambda: status(n2, "/") == status(n1, "/sync") == 200)
 
 
+@pytest.mark.extended
 @pytest.mark.needs(f"{NEWEST}/pg_upgrade")
 def test_a_major_upgrade_as_the_manual_says():
     with group_of() as pair:
@@ -400,6 +404,7 @@ def test_a_major_upgrade_as_the_manual_says():
         assert n2.sql("SHOW server_version_num") > "16"
 
 
+@pytest.mark.extended
 @pytest.mark.needs("pgbackrest")
 def test_pgbackrest_archives_across_a_failover_restores_to_a_time_and_makes_a_standby():
     with group_of() as pair:
