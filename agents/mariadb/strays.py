@@ -14,8 +14,10 @@ from agents.replicated.files import entries
 
 _OF_THE_SERVER: Final = re.compile(
     r"(ibdata|ib_|ibtmp|undo\d|aria_log|vigil-|xtrabackup_|mariadb_backup_|ddl[._]|#).*|tc\.log|backup-my\.cnf"
-    r"|m(ysql|ariadb)_upgrade_info|\.rocksdb|g(rastate|vwstate)\.dat|.*\.(\d{6,}(\.idx)?|index|state|info|pid)"
+    r"|m(ysql|ariadb)_upgrade_info|\.rocksdb|g(rastate|vwstate)\.dat|.*\.(\d{6,}\.idx|index|state|info|pid)"
 )
+_LOG_MAGIC: Final = b"\xfebin"
+"""The beginning of each binary log and relay log. It is not encrypted."""
 _OF_TABLES: Final = re.compile(r"#sql.*|.*\.(frm|ib[dz]|isl|opt|par|cfg|exp|M[AY][DI]|MRG|CS[MV]|AR[MNZ]|TR[GN])")
 
 
@@ -25,7 +27,7 @@ def of_database(datadir: Path, data_files: str = "") -> list[Path]:
     return [
         each
         for each in aside.content(datadir)
-        if each.name in named or _OF_THE_SERVER.fullmatch(each.name) or _is_database(each)
+        if each.name in named or _OF_THE_SERVER.fullmatch(each.name) or _is_database(each) or _is_log(each)
     ]
 
 
@@ -33,6 +35,17 @@ def among_tables(datadir: Path) -> list[Path]:
     """Return what is no table in the folders of the databases. SELECT INTO OUTFILE writes there."""
     databases = (each for each in aside.content(datadir) if _is_database(each) and not each.name.startswith("#"))
     return [each for folder in databases for each in entries(folder) if not _OF_TABLES.fullmatch(each.name)]
+
+
+def _is_log(entry: Path) -> bool:
+    """The name does not tell: a person's dump.20270101 has the same form. A crash can leave a log empty."""
+    if not re.fullmatch(r"\.\d{6,}", entry.suffix):
+        return False
+    try:
+        with entry.open("rb") as file:
+            return _LOG_MAGIC.startswith(file.read(len(_LOG_MAGIC)))
+    except OSError:  # The server could not use it either.
+        return False
 
 
 def _is_database(entry: Path) -> bool:

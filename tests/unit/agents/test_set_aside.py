@@ -68,6 +68,8 @@ def test_only_the_files_of_mariadb_make_way_for_a_new_copy(tmp_path):
     for each in (*own, *tables, *others):
         (tmp_path / each).parent.mkdir(exist_ok=True)
         (tmp_path / each).touch()
+    (tmp_path / "db-bin.000006").write_bytes(b"\xfebin and events")
+    (tmp_path / "dump.20270101").write_text("-- MariaDB dump")
     found = strays.of_database(tmp_path, "ibdata1:12M;system:1G:autoextend")
-    assert {each.name for each in found} == {*own, "app", "#vigil-copy"}
+    assert {each.name for each in found} == {*own, "db-bin.000006", "app", "#vigil-copy"}
     assert strays.among_tables(tmp_path) == [tmp_path / "app/export.csv"]
