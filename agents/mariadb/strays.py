@@ -38,7 +38,7 @@ def among_tables(datadir: Path) -> list[Path]:
 
 
 def _is_log(entry: Path) -> bool:
-    """The name does not tell: a person's dump.20270101 has the same form. A crash can leave a log empty."""
+    """Look at the content, because a dump.20270101 has the name of a log. A crash can leave a log empty."""
     if not re.fullmatch(r"\.\d{6,}", entry.suffix):
         return False
     try:
