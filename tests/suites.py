@@ -13,7 +13,7 @@ def _labs(names: str) -> tuple[str, ...]:
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
     "databases": _labs("postgresql mariadb paf data_ database_ replicated_databases void_database"),
-    "folders": _labs("folder kept_files"),
+    "folders": _labs("folder"),
     "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),
     "recipes": _labs("recipes keepalived beside_keepalived director routed_addresses booth two_sites monitoring"),
     "hosting": _labs("hosting"),

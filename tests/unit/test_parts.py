@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -92,3 +93,9 @@ def test_each_workload_has_one_scenario():
     files = [path for path in TESTS.rglob("test_*.py") if path != Path(__file__).resolve()]
     marked = [name for path in files for name in re.findall(r'mark\.workload\("(.+?)"\)', path.read_text())]
     assert sorted(marked) == sorted(suites.WORKLOADS)
+
+
+def test_no_two_files_have_the_same_name():
+    """pytest refuses them, but only in a run that collects both."""
+    names = Counter(path.name for path in TESTS.rglob("test_*.py"))
+    assert [name for name, count in names.items() if count > 1] == []

@@ -88,13 +88,13 @@ def test_all_names_of_a_hard_link_go_to_the_bin(source: Copy, shop: Path) -> Non
 
 
 def test_links_that_lead_out_are_checked_on_the_spare(shop: Path) -> None:
-    (shop.parent / "second").symlink_to("/usr")
-    ends = {"file": "/etc/passwd", "twice": "../second/share", "inner": "3", "none": "/no/such", "loop": "../loop"}
+    (shop.parent / "second").symlink_to("/")
+    ends = {"file": "/etc/passwd", "twice": "../second/etc", "inner": "3", "none": "/no/such", "loop": "../loop"}
     (shop.parent / "loop").symlink_to("loop")
     for name, target in ends.items():
         (shop / name).symlink_to(target)
     found = outward.targets(scope := Scope((str(shop),)), tree.walk(scope))
-    assert found == {f"{shop}/file": "/etc/passwd", f"{shop}/twice": "/usr/share/"} and not outward.unmatched(found)
+    assert found == {f"{shop}/file": "/etc/passwd", f"{shop}/twice": "/etc/"} and not outward.unmatched(found)
     (shop.parent / "second").unlink()
     assert list(outward.unmatched(found)) == [f"{shop}/twice"]
 
