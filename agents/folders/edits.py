@@ -54,7 +54,7 @@ def weigh(scope: Scope, ledger: Ledger, notes: Notes, edits: Mapping[str, Edit],
         edits,
         files=ledger.count() if missing else 0,
         emptied=any(tree.is_empty(scope, root) for root in set(map(scope.root_of, missing))),
-        booted_s=_booted_s(),
+        booted_s=booted_s(),
         intact=[tick for name, tick in newest.items() if name not in lost],
     )
     return rules.judge(notes, disk, lambda since_s, until_s: _has_started(tuple(units), since_s, until_s))
@@ -73,7 +73,7 @@ def _folder_time_ns(name: str) -> int:
     return 0
 
 
-def _booted_s() -> float:
+def booted_s() -> float:
     """Return when the first process has begun. In a container, that is later than the boot of the kernel."""
     after_s = 0.0
     with suppress(OSError):

@@ -18,6 +18,7 @@ Clocks only decide whether such work is later than the cluster's own.
 from __future__ import annotations
 
 import hashlib
+import math
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -34,6 +35,8 @@ MANY: Final = 10
 """So many new or missing files are no stray edit."""
 LEFT_S: Final = 10.0
 """A running keeper enters each change into its ledger within this time. So a crash leaves no longer series out."""
+WRITEBACK_S: Final = 300.0
+"""Linux begins to write changed content to the disk after 30 s. A busy disk needs longer."""
 SLACK_S: Final = 2.0
 """The times of files are coarser than the clock, and a change is noted a moment after it was made."""
 
@@ -213,6 +216,16 @@ def may_have_missed(row: Row | None, seen: tuple[str, int], history: Mapping[str
     term, tick = seen
     fetched = row is not None and row.term == present and (term != present or row.tick >= tick)
     return not fetched and tick > history.get(term, -1)
+
+
+def unflushed_since(notes: Notes, booted_s: float) -> float:
+    """Return the time from which on a change of this copy may have lost its content; infinity if none can have.
+
+    The application need not flush its files. After a power cut, such a file can have its last size and times, but
+    zeros or older data in it. So its stamp proves nothing, and a former source compares it with the new one.
+    """
+    last_s = max(notes.served_s, notes.changed_s)
+    return last_s - WRITEBACK_S if notes.was_source and last_s < booted_s + SLACK_S else math.inf
 
 
 def extended(history: Mapping[str, int], term: str, tick: int) -> dict[str, int]:

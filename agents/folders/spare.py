@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from typing import Any, Final
 
-from agents.folders import outward, placing, rules, shelves, tree
+from agents.folders import edits, outward, placing, rules, shelves, tree
 from agents.folders.copy import Copy, row_for
 from agents.folders.fetching import NO_ROOM, Fetcher
 from agents.folders.lacks import MAX_LACKING, REST, Failures
@@ -248,9 +248,11 @@ class _Session:
         page, own, rows = self._entries(offer["page"]), {}, {}
         while self._next and (offer["last"] or order_of(self._next.name) <= order_of(page[-1].name)):
             own[self._next.name], self._next = self._next, next(self._listing, None)
+        unflushed_s = rules.unflushed_since(self._copy.notes, edits.booted_s())
         for theirs, seen in zip(page, offer["seen"], strict=True):
             mine, row = own.pop(theirs.name, None), self._copy.ledger.row(theirs.name)
-            edited = mine and row and row.stamp != mine.stamp
+            unflushed = mine and mine.kind == tree.FILE and mine.size and mine.ctime_ns / 1e9 > unflushed_s
+            edited = unflushed or (mine and row and row.stamp != mine.stamp)
             missed = theirs.size and rules.may_have_missed(row, seen, self._copy.notes.history, self._term)
             if not mine or edited or missed or theirs.version not in (mine.version, row and row.origin):
                 self._wishes.add(theirs.name)

@@ -87,3 +87,21 @@ def test_the_loss_is_found_if_replication_is_asynchronous_and_lags() -> None:
     with built(SERVICES["redis"]._replace(synchronous=True)) as site:
         result = Trial(site, "lag:1 noticed:1 rehearse crash:0 compare").run()
     assert [wrong.check for wrong in result.wrongs] == [Check.LOSS], "\n".join(result.diary)
+
+
+@pytest.mark.extended
+@pytest.mark.needs("rsync")
+def test_a_file_that_a_power_cut_has_torn_is_repaired_although_its_size_and_times_are_right() -> None:
+    file = f"{folders.LOGS}/counter"
+    with built(folders.SERVICE) as site:
+        lab, primary = site.lab, Recovery(site).primary()
+
+        def arrives(node: str) -> None:
+            lab.wait(lambda: site.run(node, "cat", file).stdout == "new\n", f"{node} lacks the new content")
+
+        sh(lab, primary, f"echo old > {file}; sync {file}; echo new | dd of={file} conv=notrunc status=none")
+        arrives(lab.other(primary))
+        # The sync of another file takes the new times to the disk, but not content that is overwritten in place.
+        sh(lab, primary, "sleep 2; touch /srv/other; sync /srv/other")
+        survives(site, "crash:0 served", folders.FolderTrial)
+        arrives(primary)

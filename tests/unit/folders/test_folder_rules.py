@@ -86,3 +86,17 @@ def test_databases_are_recognised(tmp_path: Path) -> None:
     assert stock.open_sqlite == [f"{tmp_path}/shop.db"]
     for text in ("run postgresql", "run mariadb", "run redis", "the user no-such-user"):
         assert any(text in each for each in stock.problems)
+
+
+@pytest.mark.parametrize(
+    ("notes", "expected"),
+    [
+        (rules.Notes(leading=True, changed_s=900, served_s=990), 990 - rules.WRITEBACK_S),
+        (rules.Notes(led=True, changed_s=995), 995 - rules.WRITEBACK_S),
+        (rules.Notes(leading=True, changed_s=900, served_s=1100), float("inf")),
+        (rules.Notes(following=True, changed_s=990), float("inf")),
+    ],
+    ids=["crashed source", "demoted just before the cut", "no boot since", "spare, which flushes its files"],
+)
+def test_only_a_source_from_before_the_boot_distrusts_its_last_files(notes, expected):
+    assert rules.unflushed_since(notes, booted_s=1000) == expected
