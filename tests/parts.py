@@ -63,6 +63,13 @@ def _name(item: pytest.Item) -> str:
     return item.nodeid.removeprefix("tests/")
 
 
+def _put_longest_first(items: list[pytest.Item]) -> None:
+    """Order the files so that all workers end together. The tests of a file, and all short files, keep their order."""
+    extended = {item.path: suites.LONG_S for item in items if part_of(item) == "extended"}
+    seconds = extended | suites.measured_s()
+    items.sort(key=lambda item: -seconds.get(item.path, 0))
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     part, suite = config.getoption("part"), config.getoption("suite")
@@ -77,6 +84,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if part == "basic":
             config.stash[_LEFT_OUT] = [needs_of(item) for item in others]
             getattr(config, "workeroutput", {})["left_out"] = config.stash[_LEFT_OUT]
+    _put_longest_first(items)
     for item in items:
         if missing := missing_for(item):
             item.add_marker(pytest.mark.skip(reason=f"needs {', '.join(missing)}"))

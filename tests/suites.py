@@ -5,6 +5,13 @@ An entry of a suite is the beginning of a test's id below `tests/`: a folder, a 
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parent
+LONG_S = 100
+"""The time that a file with extended tests is taken to need, if it was not measured."""
+
 
 def _labs(names: str) -> tuple[str, ...]:
     return tuple(f"integration/test_{name}" for name in names.split())
@@ -79,3 +86,9 @@ WORKLOADS = (
 def suite_of(test: str) -> str:
     """Return the suite of a test's id below `tests/`; "" if it has none."""
     return next((name for name, entries in SUITES.items() if test.startswith(entries)), "")
+
+
+def measured_s() -> dict[Path, int]:
+    """Return the times of the slowest files, from the table in docs/internals/testing.md."""
+    page = (TESTS.parent / "docs/internals/testing.md").read_text(encoding="utf-8")
+    return {TESTS / name: int(time_s) for name, time_s in re.findall(r"(?m)^\| `(\S+\.py)` \| (\d+) \|$", page)}

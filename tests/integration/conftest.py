@@ -37,20 +37,6 @@ ANSWER_LIMIT_S = 300.0
 FORM_LIMIT_S = ANSWER_LIMIT_S
 GONE_LIMIT_S = 60.0
 TEST_LIMIT_S = 900
-LONGEST = (
-    *("test_console_daily", "test_console_forms", "test_data_faults", "test_postgresql_agent", "test_rolling_update"),
-    *("test_database_wizards", "test_replicated_databases", "test_paf", "test_console_database"),
-    *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
-    *("test_monitoring", "test_ansible", "test_pacemakers_place", "test_beside_keepalived"),
-    *("test_takeover", "test_exercises", "test_lab_services", "test_ocf_agents", "test_systemd", "test_installed"),
-    *("test_console", "test_daemon_cluster", "test_lab_qdisk", "test_lab_bad_input", "test_earlier_version"),
-    *("test_lab_agents", "test_fence_poison_pill", "test_clients_crmsh_pcs", "test_bundles", "test_daemon_vigild"),
-    *("test_ipvs", "test_corosync", "test_quorum_live", "test_booth", "test_two_sites", "test_remote_nodes"),
-    "test_secrets_and_access",
-    *("test_lab_tiebreakers", "test_nodes_change_live", "test_operators_live", "test_systemd_node"),
-    *("test_shell_live", "test_director", "test_gateway_live", "test_guests", "test_watchdog_device"),
-)
-"""The files that take long, the longest first. They run in this order, so that all workers end at the same time."""
 
 
 def pytest_configure() -> None:
@@ -60,8 +46,6 @@ def pytest_configure() -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    places = {name: place for place, name in enumerate(LONGEST)}
-    items.sort(key=lambda item: places.get(item.path.stem, len(places)))  # keeps the order of all others
     here = Path(__file__).parent
     for item in items:
         if item.path.is_relative_to(here) and item.get_closest_marker("timeout") is None:

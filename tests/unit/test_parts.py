@@ -99,3 +99,8 @@ def test_no_two_files_have_the_same_name():
     """pytest refuses them, but only in a run that collects both."""
     names = Counter(path.name for path in TESTS.rglob("test_*.py"))
     assert [name for name, count in names.items() if count > 1] == []
+
+
+def test_the_table_of_times_names_files_that_exist():
+    assert suites.measured_s()
+    assert [file for file in suites.measured_s() if not file.exists()] == []
