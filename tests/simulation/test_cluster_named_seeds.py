@@ -115,13 +115,7 @@ FOUND_WITH_EDITS = {
     "a DC without quorum leaves after a client has deleted have-watchdog": 2981027649,
     "a maintenance ends while the DC decides to let the node leave": 2981027221,
     "a failed probe expires on a node that has left in maintenance": 2981030181,
-    "the first connection to a machine that runs on is unmanaged while it starts": pytest.param(
-        2981034475,
-        marks=pytest.mark.xfail(
-            strict=True,
-            reason="open bug: the maintenance of a remote node that was never probed lets its service start elsewhere",
-        ),
-    ),
+    "the first connection to a machine that runs on is unmanaged while it starts": 2981034475,
     "the result of a fencing overtakes a view in which the node has no crm": 2981035150,
     "a stopped resource without its ticket is declared failed": 2981035803,
     "a resource migrates on after it has arrived from a node that was then fenced": 2981038189,

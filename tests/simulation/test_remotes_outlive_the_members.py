@@ -21,13 +21,16 @@ BAN = (
 )
 
 
-def tell(story: Story) -> None:
+def tell(story: Story, *, cloned: bool = False) -> None:
+    """`cloned`: p0 is the only instance of a clone."""
+    one = '<meta_attributes id="one-meta"><nvpair id="one-max" name="clone-max" value="1"/></meta_attributes>'
+    service = f'<clone id="c0">{one}{primitive("p0")}</clone>' if cloned else primitive("p0")
     configuration = Configuration(
         options={"stonith-enabled": "true"},
-        resources=[fence_device("n1 n2 n3 r1"), primitive("p0"), primitive("p1"), CONNECTION],
+        resources=[fence_device("n1 n2 n3 r1"), service, primitive("p1"), CONNECTION],
         constraints=[HOME, AWAY],
         primitives=["p0", "p1"],
-        tops=["p0", "p1"],
+        tops=["c0" if cloned else "p0", "p1"],
     )
     assert play(story, configuration, remotes=1).failure == ""
 
@@ -151,3 +154,30 @@ def test_a_released_machine_is_left_alone_although_a_member_has_missed_that() ->
             assert (places(run), was_fenced(run)) == (["member"], False)
 
     tell(story)
+
+
+@pytest.mark.parametrize("hands_off", [("is-managed", "false"), ("maintenance", "true")], ids=lambda each: each[0])
+def test_an_attribute_of_a_machine_that_is_still_being_reached_does_not_replace_its_probes(
+    hands_off: tuple[str, str],
+) -> None:
+    """The trap: the attribute gives the machine a `node_state`, as if a member had seen it.
+
+    The probe waits for a connection that is no longer managed, and that alone does not hold the start of a clone.
+    """
+
+    def story(run: Course) -> None:
+        async def set_attribute(node: Node) -> None:
+            node.perform(node.controller.set_attributes("r1", "r1", {"rack": "7"}, "a test"))
+
+        assert places(run) == ["r1"]
+        run.world.remotes.boxes[FIRST_ID].cut_until = run.world.now + 14_000
+        restart_members(run)
+        set_meta(run, "primitive", "r1", *hands_off)
+        run.clients.ask(run.world.dc(), set_attribute)
+        run.world.run_for(2_000)
+        assert places(run) == ["r1"]
+        set_meta(run, "primitive", "r1", hands_off[0], "true" if hands_off[1] == "false" else "false")
+        run.world.run_for(20_000)
+        assert (len(places(run)), was_fenced(run)) == (1, False)
+
+    tell(story, cloned=True)

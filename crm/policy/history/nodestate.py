@@ -200,10 +200,15 @@ def compute_remote_status(node: Node) -> None:
         node.remote_reset = True
 
 
+def _has_only_attributes(element: _Element) -> bool:
+    """Return whether a `node_state` exists only to hold attributes. Anybody can set one before a member connects."""
+    return set(element.attrib) <= {"id", "uname"} and element.find("lrm") is None
+
+
 def read_remote_node(state: ClusterState, node: Node, element: _Element) -> None:
     """Add the data of a `node_state` to a remote node's computed status."""
     node.remote_maintenance = bool(parse_integer(element.get("node_in_maintenance")))
-    if not node.remote_reset:
+    if not node.remote_reset and not (node.kind is NodeKind.REMOTE and _has_only_attributes(element)):
         node.unclean = False
         node.seen = True
     merge_transient(state, node, element)
