@@ -40,7 +40,9 @@ apply while an edit can cost data.
 """
 VOTES: Final = "This assumes that the other nodes keep their quorum."
 MIDWAY: Final = "The cluster decides again when a remote node comes or goes. Services may then get other nodes."
-MEASURING: Final = "The cluster decides again when an agent has measured. Services may then get other nodes."
+MEASURING: Final = (
+    "The cluster decides again whenever an agent changes an attribute. Services may then get other nodes."
+)
 LAST_MOMENT: Final = "It depends on timing which services start elsewhere before the quorum ends."
 _DISTURBING: Final = frozenset({"Stop", "Move", "Restart", "Migrate", "Demote", "Recover"})
 _LEAVING: Final = frozenset({"Move", "Migrate"})
@@ -203,7 +205,8 @@ def depends_on(transitions: list[Transition]) -> tuple[str, ...]:
     placed = any(each.destination is not None and not each.resource.is_connection for each in changes)
     midway = [MIDWAY] if placed and connects else []
     measured = dict.fromkeys(map(str, _doubts(transitions)))
-    midway += [MEASURING] if measured and any(each.change == "Move" for each in changes) else []
+    moves = measured and any(each.change == "Move" for each in changes)
+    midway += [MEASURING] if moves or any(map(doubts.change_node_by_node, transitions)) else []
     return (*map(agent_decides, started), *measured, *map(fencing_decides, sorted(cut)), *votes, *midway)
 
 

@@ -61,6 +61,21 @@ def _of_one(transition: Transition, actions: Sequence[Action]) -> Iterator[Doubt
                 yield Doubt(name, rsc.config_id, dependents, known=False, stops=task == "stop")
 
 
+def change_node_by_node(transition: Transition) -> bool:
+    """Return whether an attribute that other resources read comes or goes on several nodes.
+
+    A forecast changes all values at once. The cluster decides after each of them, and may move services in between.
+    """
+    state, readers = transition.state, Readers(transition.state, transition.constraints)
+    nodes: dict[str, set[Node]] = {}
+    for task, rsc, node in operations(transition.synapses):
+        for setting in setters.of(state, rsc, node) if _stays_usable(node) else ():
+            changes = task in BEGINNING or (task == "stop" and not setting.stays)
+            if changes and _dependents(readers, setting.name, rsc):
+                nodes.setdefault(setting.name, set()).add(node)
+    return any(len(each) > 1 for each in nodes.values())
+
+
 def _stays_usable(node: Node) -> bool:
     return not (node.standby or node.shutdown or node.unclean)
 

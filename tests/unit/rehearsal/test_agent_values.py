@@ -15,6 +15,7 @@ from crm.commands import nodes, resources
 from crm.commands.costs import Kind
 from crm.commands.review import Review, review
 from crm.editing.review import following
+from crm.editing.review.plan import MEASURING
 from crm.policy.simulate import StatusSection
 from crm.rehearsal.outcome import Effect
 from crm.rehearsal.question import of_file
@@ -101,6 +102,14 @@ def test_the_shell_gives_no_all_clear(
 def test_a_resource_that_sets_nothing_stops_without_a_doubt(name: str) -> None:
     cib = measured("quality", UNKNOWN, "primitive other ocf:heartbeat:IPaddr2")
     assert review(resources.stop(name), DocumentTarget(cib)).costs(frozenset((Kind.OTHERS,))) == ()
+
+
+def test_a_plan_says_that_the_cluster_decides_between_the_stops_of_an_attributes_agents() -> None:
+    stopping, unrelated = (
+        review(resources.stop(name), DocumentTarget(measured("gateway"))) for name in ("sensors", "vip")
+    )
+    assert stopping.plan is not None and unrelated.plan is not None
+    assert (stopping.plan.depends_on, unrelated.plan.depends_on) == ((MEASURING,), ())
 
 
 def test_a_standby_has_no_doubt_about_what_it_leaves_behind() -> None:
