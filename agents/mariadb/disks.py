@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Final
 
 from agents.mariadb.errand import Errand
+from agents.replicated.aside import is_full
 from agents.replicated.files import read
 
-FULL_BYTES: Final = 1 << 20
 START_BYTES: Final = 16 << 20
 """Room in the data folder that a start needs. InnoDB creates a temporary file of 12 MiB."""
 SEARCH_S: Final = 10.0
@@ -42,9 +42,9 @@ class Disks:
         """Look at the room, and try a write. That also shows quotas and disks that have failed or hang."""
         if self._searched[0] != binary_log or time.monotonic() > self._searched[1] + SEARCH_S:
             self._searched, self._places = (binary_log, time.monotonic()), self._search(binary_log)
-        self.vital = {each: _FULL for each in self._places if _lacks(each, FULL_BYTES)}
+        self.vital = {each: _FULL for each in self._places if is_full(each)}
         temporary = (self._datadir / each for each in tmpdir.split(":") if each)
-        self.other = {each: _FULL for each in temporary if _lacks(each, FULL_BYTES)}
+        self.other = {each: _FULL for each in temporary if is_full(each)}
         self._trial.repeat()
         self.vital = self._refused | self.vital
         if self._trial.running_s > self._hung_s:
@@ -53,7 +53,7 @@ class Disks:
     def obstacle(self, binary_log: str) -> str:
         """Return why a start would fail at a disk; empty if it would not."""
         self.look(binary_log)
-        return text_of(self.vital or ({self._datadir: _FULL} if _lacks(self._datadir, START_BYTES) else {}))
+        return text_of(self.vital or ({self._datadir: _FULL} if is_full(self._datadir, START_BYTES) else {}))
 
     def _search(self, binary_log: str) -> list[Path]:
         """Return one folder on each disk with data or binary logs. A database may be a link or a mount point."""
@@ -82,11 +82,3 @@ class Disks:
 
 def text_of(problems: dict[Path, str]) -> str:
     return ", ".join(f"{place}: {reason}" for place, reason in problems.items())
-
-
-def _lacks(place: Path, room_bytes: int) -> bool:
-    try:
-        disk = os.statvfs(place)
-    except OSError:
-        return False
-    return disk.f_bavail * disk.f_frsize < room_bytes or (disk.f_files > 0 and disk.f_favail == 0)

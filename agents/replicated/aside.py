@@ -93,11 +93,19 @@ def free_bytes(place: Path) -> int:
 
 def disk_problem(place: Path) -> str:
     """Return why the file system of a folder takes no writes; empty if it does."""
-    disk = os.statvfs(_existing(place))
-    if disk.f_flag & os.ST_RDONLY:
+    place = _existing(place)
+    if os.statvfs(place).f_flag & os.ST_RDONLY:
         return os.strerror(errno.EROFS)
-    full = disk.f_bavail * disk.f_frsize < FULL_BYTES or disk.f_favail == 0 < disk.f_files
-    return os.strerror(errno.ENOSPC) if full else ""
+    return os.strerror(errno.ENOSPC) if is_full(place) else ""
+
+
+def is_full(place: Path, room_bytes: int = FULL_BYTES) -> bool:
+    """Return whether the file system of a folder lacks this room, or inodes. False if it cannot be asked."""
+    try:
+        disk = os.statvfs(place)
+    except OSError:
+        return False
+    return disk.f_bavail * disk.f_frsize < room_bytes or disk.f_favail == 0 < disk.f_files
 
 
 def with_reserve(size_bytes: int) -> int:
