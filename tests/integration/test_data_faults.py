@@ -102,6 +102,6 @@ def test_a_file_that_a_power_cut_has_torn_is_repaired_although_its_size_and_time
         sh(lab, primary, f"echo old > {file}; sync {file}; echo new | dd of={file} conv=notrunc status=none")
         arrives(lab.other(primary))
         # The sync of another file takes the new times to the disk, but not content that is overwritten in place.
-        sh(lab, primary, "sleep 2; touch /srv/other; sync /srv/other")
+        sh(lab, primary, "touch /srv/other; sync /srv/other")
         survives(site, "crash:0 served", folders.FolderTrial)
         arrives(primary)

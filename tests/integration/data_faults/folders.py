@@ -176,7 +176,7 @@ class FolderTrial(Trial):
         site = self._site
         site.clients.active.clear()
         try:
-            time.sleep(1)
+            time.sleep(1)  # The clients do not report the end of the writes that they have begun.
             await_none(
                 site, Check.COPIES, lambda: "" if self._complete(node) else f"{node} does not get the last files"
             )
