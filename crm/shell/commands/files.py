@@ -83,7 +83,7 @@ def restore(
     shell, wanted = shell_of(context), _selection(paths, aside, in_bin, mass, since, node)
     mirror, kept = _chosen(shell, service, wanted)
     if not kept.holders:
-        raise ShellError(f"no such file is kept; see:  crm files list {mirror.service}")
+        raise ShellError(f"{_none(kept)}; see:  crm files list {mirror.service}")
     done = kept_files.restore(shell.session.target, mirror, wanted, kept, overwrite=overwrite, to=to)
     shell.say(json.dumps(done, indent=2) if as_json else "\n".join(_outcome(done, to)))
     if left := done["exists"] + done["outside"] + done["failed"]:
@@ -112,11 +112,11 @@ def discard(
         return
     done = kept_files.discard(shell.session.target, wanted, kept)
     lines = [f"{node} has discarded {amount(total)}" for node, total in done.items()]
-    shell.say(json.dumps(done, indent=2) if as_json else "\n".join(lines) or "no such file is kept")
+    shell.say(json.dumps(done, indent=2) if as_json else "\n".join(lines) or _none(kept))
 
 
 def describe(service: str, kept: Kept, rows: list[dict[str, Any]], *, whole: bool) -> Iterator[str]:
-    yield from _totals(kept) if kept.holders else ("nothing is kept" if whole else "no such file is kept",)
+    yield from _totals(kept) if kept.holders else (_none(kept, "nothing" if whole else "no such file"),)
     for each in kept.mass_deletions if whole and kept.count(place="bin") else ():
         lost = f"{each['root']} lost {each['files']} files"
         yield f"Mass deletion at {_time(each['since_s'])}: {lost} (on {each['node']})."
@@ -155,6 +155,12 @@ def _chosen(shell: Shell, service: str, wanted: Selection) -> tuple[Mirror, Kept
             f"which files? Expected a path, --aside, --bin, --mass or --since; see:  crm files list {service}"
         )
     return _read(shell, service, wanted, 0)
+
+
+def _none(kept: Kept, what: str = "no such file") -> str:
+    """Say that nothing was found. A node that cannot be asked may still have the file."""
+    where = f" on {', '.join(kept.answers)}, but {', '.join(kept.unasked)} may have some" if kept.unasked else ""
+    return f"{what} is kept{where}"
 
 
 def _totals(kept: Kept) -> Iterator[str]:

@@ -70,3 +70,8 @@ def test_the_console_shows_the_bin_and_a_path_stays_text():
     page = Html().render("files.html", places=places, path="/<b>", **values)
     for text in ("n4 is offline", "/srv/1", "newest 2 of 3", "crm files restore shop --mass", "Nothing in /&lt;b&gt;"):
         assert text in page
+
+
+def test_a_list_without_a_node_does_not_say_that_nothing_is_kept() -> None:
+    kept = kept_files.read(Nodes(n1=(0, 0), n2=(0, 0), n3=(0, 0)), SHOP, Selection(), None)
+    assert list(describe("shop", kept, [], whole=True)) == ["nothing is kept on n1, n2, n3, but n4 may have some"]
