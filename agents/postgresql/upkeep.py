@@ -64,9 +64,9 @@ class Upkeep:
     def _inspect(self) -> None:
         server = self._server
         rows = [row for row in server.query(_SETTINGS) if not shared.OWN.fullmatch(row[0].lower())]
-        self.settings = {
-            name: checksum(value) if kind == "string" else value for name, kind, value, _, given in rows if given == "t"
-        }
+        # The agent empties restore_command for some starts. That is the default, and no difference between the copies.
+        given = [row[:3] for row in rows if row[4] == "t" and (row[0], row[2]) != ("restore_command", "")]
+        self.settings = {name: checksum(value) if kind == "string" else value for name, kind, value in given}
         self.pending = tuple(row[0] for row in rows if row[3] == "t")
         self._try_pending({row[0]: row[2] for row in rows if row[3] == "t"})
         in_force = server.limits_in_force()

@@ -213,6 +213,8 @@ def test_a_crashed_primary_is_rewound(debian: Pair) -> None:
     debian.boot(primary)
     assert debian.healed() == (standby, primary)
     assert set(re.findall("vigil: (rewind|copy) from", debian.on(primary, f"cat {LOG}"))) == {"rewind"}
+    debian.until(standby, "crm database status | grep -q 'standby  *[0-9]'")
+    assert "differs" not in debian.on(standby, "crm database status")
 
 
 def test_a_dropped_standby_is_promoted_only_by_a_take_over_which_keeps_the_other_data(debian: Pair) -> None:
