@@ -35,19 +35,22 @@ from crm.daemon.secret_parameters import file_of, read_value
 print(read_value(file_of("power", "password"), "password"))
 """
 PYTHON = "/usr/lib/vigil/bin/python3"
+# An interval of 0 would not do. A file then still reached the disk at times.
+WRITE_ONLY_WHEN_SYNCED = (
+    "sysctl vm.dirty_writeback_centisecs=360000 vm.dirty_expire_centisecs=360000"
+    " && mount -o remount,commit=3600 /dev/vda /"
+)
 
 
 def test_every_acknowledged_change_survives_a_power_cut_of_all_machines() -> None:
     with machines(booted, with_quorum_disk) as rig, Writers(rig) as writers:
-        # From now on the kernel writes only what a program syncs.
-        rig.each(
-            "cat > client.py && sysctl vm.dirty_writeback_centisecs=0 && mount -o remount,commit=3600 /dev/vda /",
-            CLIENT,
-        )
-        rig.each("echo cached > not-synced")
+        rig.each(f"cat > client.py && {WRITE_ONLY_WHEN_SYNCED}", CLIENT)
         writers.start("n1", f"{PYTHON} client.py configuration")
         writers.start("n2", f"{PYTHON} client.py secret")
-        until(lambda: min(map(writers.count, NODES)) >= CHANGES, "both clients have made changes", every_s=0.05)
+        until(lambda: min(map(writers.count, NODES)) >= CHANGES, "the kernel's last writeback is over")
+        rig.each("echo cached > not-synced")
+        wanted = min(map(writers.count, NODES)) + CHANGES
+        until(lambda: min(map(writers.count, NODES)) >= wanted, "both clients have made changes", every_s=0.05)
         for node in NODES:
             rig.off(node)
 
