@@ -17,7 +17,7 @@ from collections import defaultdict
 
 from data_faults.services import SERVICES
 from data_faults.site import built
-from database_gaps import EVENTS, INTERVAL_S, VIGIL_TIMERS, Gaps, Vigil, one, summary, vigil, writing
+from database_gaps import EVENTS, INTERVAL_S, VIGIL_TIMERS, Gaps, Vigil, one, resting, summary, vigil
 
 from crm.lab import busy
 
@@ -35,14 +35,12 @@ def main() -> int:
     busy.add_option(parser)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the labs are taken down
-    with vigil() as peer:
-        peer.clients.active.clear()
-        with built(SERVICES["mariadb"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
-            gaps: dict[Vigil, Gaps] = {each: defaultdict(list) for each in (MariaDB(site), peer)}
-            with busy.loops(options.load):
-                for event, system in itertools.product(EVENTS * options.rounds, gaps):
-                    with writing(system):
-                        one(system, event, gaps[system], options.steps)
+    with vigil() as peer, built(SERVICES["mariadb"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
+        gaps: dict[Vigil, Gaps] = {each: defaultdict(list) for each in (MariaDB(site), peer)}
+        with busy.loops(options.load):
+            for event, system in itertools.product(EVENTS * options.rounds, gaps):
+                with resting(gaps, but=system):
+                    one(system, event, gaps[system], options.steps)
     ours, theirs = ({name: summary(each, name, values) for name, values in gaps[each].items()} for each in gaps)
     print(f"no write is lost; load {os.getloadavg()[0]:.1f}")
     for name in ours:

@@ -55,10 +55,10 @@ crm protect shop --ip {SUBNET}.100 --check http://localhost:8080/ --folder /srv/
 
 
 @contextmanager
-def site(name: str, code: Path) -> Iterator[Lab]:
+def site(name: str, code: Path, timers: Timers = TIMERS) -> Iterator[Lab]:
     os.environ["PYTHONPATH"] = str(code)
     lab, _ = cluster.plan(
-        name, nodes=2, tie_breaker=TieBreaker.PING, isolation_wanted=Isolation.MACHINE, timers=TIMERS, systemd=True
+        name, nodes=2, tie_breaker=TieBreaker.PING, isolation_wanted=Isolation.MACHINE, timers=timers, systemd=True
     )
     cluster.up(lab)
     try:
