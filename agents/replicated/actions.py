@@ -1,5 +1,7 @@
 """The OCF actions. `promote`, `demote` and `monitor` only ask the keeper, so they import little.
 
+`agents/keeper.sh` does these three without Python, as long as the verdict is good.
+
 `stop` does not rely on the keeper, because a failed stop costs the node.
 """
 

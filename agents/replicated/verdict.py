@@ -1,4 +1,4 @@
-"""Defines the file in which the keeper says how its server is. A monitor only reads it, also in `ocf/PostgreSQL`.
+"""Defines the file in which the keeper says how its server is. A monitor only reads it, also in `keeper.sh`.
 
 Its one line has the exit code, the keeper's process id, the uptime at which the verdict expires, and the reason.
 """

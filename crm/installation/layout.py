@@ -24,7 +24,7 @@ UNITS: Final = Path("/usr/lib/systemd/system")
 PROGRAMS: Final = Path("/usr/bin")
 AGENTS: Final = Path("/usr/lib/ocf/resource.d/vigil")
 PACKAGES: Final = ("agents", "crm", "fencing", "messaging")
-_INTERNAL: Final = ("vigil-announce", "vigil-start")
+_INTERNAL: Final = ("vigil-announce", "vigil-ask", "vigil-start")
 _COPIES: Final = {
     "/etc/logrotate.d/vigil": "system/vigil.logrotate",
     "/etc/needrestart/conf.d/vigil.conf": "system/needrestart.conf",

@@ -1,8 +1,7 @@
 """Builds the small C program that starts commands without Python.
 
 It builds `client.c` and puts it in the place of the scripts for the commands. Without a compiler the scripts stay: they
-do the same, and take the time of an interpreter's start. The agent of virtual addresses gets `vigil-announce` in the
-same way (`agents/announce.c`).
+do the same, and take the time of an interpreter's start. The resource agents get their programs in the same way.
 
 `setup.py` does this for each wheel. `python -m crm.warm.build` does it for an existing or editable installation.
 """
@@ -23,7 +22,8 @@ from crm.warm.commands import COMMANDS
 
 COMPILERS = ("cc", "gcc", "clang")
 ANNOUNCE = "vigil-announce"
-"""Program that resource agents use. It is installed beside the interpreter, and is not for users."""
+OF_AGENTS = {ANNOUNCE: "agents/announce.c", "vigil-ask": "agents/ask.c"}
+"""Programs that resource agents use. They are installed beside the interpreter, and are not for users."""
 START = "vigil-start"
 """Script beside the commands. Its first line tells them the interpreter, which a wheel cannot know in advance."""
 _SCRIPT = "import sys\nfrom crm.warm.client import main\ndel sys.argv[0]\nmain()\n"
@@ -34,8 +34,9 @@ def build(into: Path, python: str, commands: Sequence[str]) -> tuple[str, ...]:
     files: dict[str, bytes] = {}
     if client := _compiled(Path(__file__).with_name("client.c")):
         files = {START: os.fsencode(f"#!{python}\n{_SCRIPT}"), **dict.fromkeys(commands, client)}
-    if announce := _compiled(Path(__file__).parents[2] / "agents/announce.c"):
-        files[ANNOUNCE] = announce
+    for name, source in OF_AGENTS.items():
+        if program := _compiled(Path(__file__).parents[2] / source):
+            files[name] = program
     for name, content in files.items():
         fresh = into / f".{name}.new"
         fresh.write_bytes(content)
