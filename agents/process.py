@@ -27,9 +27,12 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from agents.syscalls import memory_file, pidfd_open
+
+if TYPE_CHECKING:
+    from agents.favour import Favour
 
 TERM_GRACE_MS: Final = 500
 """Milliseconds between SIGTERM and SIGKILL. This is enough for a handler that removes a temporary file."""
@@ -160,6 +163,12 @@ class Child:
         self._reading = asyncio.get_running_loop().call_later(LISTEN_AFTER_S, self._listen)
         self._timed_out = False
         self._busy_with = ""
+        self._favour: Favour | None = None
+
+    def give(self, favour: Favour) -> None:
+        """Give the child a higher weight."""
+        self._favour = favour
+        favour.begin(self.pid)
 
     async def wait(self, timeout_ms: int) -> Ended:
         """Wait for the end of the child.
@@ -206,6 +215,8 @@ class Child:
         return ended or await _within(gone, KILL_PATIENCE_MS)
 
     def _reap(self) -> int | None:
+        if self._favour is not None:
+            self._favour.end()
         return self._process.poll()
 
 
@@ -218,9 +229,12 @@ async def run_process(
     cwd: str = "/",
     started: Callable[[int], None] | None = None,
     mark: int = 0,
+    favour: Favour | None = None,
 ) -> Ended:
     """Run a program until it ends. Raise OSError if it cannot be executed. `started` gets the process id."""
     child = Child(argv, environment, stdin, cwd, mark)
+    if favour is not None:
+        child.give(favour)
     if started is not None:
         started(child.pid)
     return await child.wait(timeout_ms)

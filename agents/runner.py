@@ -25,6 +25,7 @@ from agents import agent_output, command, published, secrecy
 from agents.command import Command, Convention
 from agents.environment import base_environment
 from agents.expired_certificate import expired_certificate
+from agents.favour import Favours
 from agents.full_disk import full_disk
 from agents.heartbeat import HeartbeatConvention
 from agents.ledger import TOKEN, Ledger, Orphan, UnwritableLedgerError
@@ -94,6 +95,7 @@ class Runner:
             Standard.HEARTBEAT: HeartbeatConvention(self.paths, base),
         }
         self._slots = {recurring: asyncio.Semaphore(MAX_AT_ONCE) for recurring in (False, True)}
+        self._favours = Favours()
         self._sessions = Sessions()
         self._shutdown_order = None if ledger is None else ShutdownOrder(base)
         # Agents keep their state files here. After a boot the folder does not exist yet.
@@ -238,15 +240,14 @@ class Runner:
 
     async def _run(self, operation: Operation, prepared: Command, timeout_ms: int) -> Ended:
         entry = None if self._ledger is None else self._ledger.open(operation, prepared.argv[0])
+        run = partial(run_process, prepared.argv, stdin=prepared.stdin, favour=self._favours.of(operation))
         if entry is None:
-            return await run_process(prepared.argv, prepared.environment, timeout_ms, stdin=prepared.stdin)
+            return await run(prepared.environment, timeout_ms)
         environment = {**prepared.environment, TOKEN: entry.token}
         mark = 0 if self._remains is None else mark_for(operation)
         undead = False
         try:
-            ended = await run_process(
-                prepared.argv, environment, timeout_ms, stdin=prepared.stdin, started=entry.started, mark=mark
-            )
+            ended = await run(environment, timeout_ms, started=entry.started, mark=mark)
             undead = ended.undead
         finally:
             # A process that cannot be killed stays in the ledger, because the next daemon must know about it, too.

@@ -8,12 +8,17 @@ from __future__ import annotations
 import os
 import pwd
 import subprocess
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
+from agents import weight
 from agents.sdk import AgentFailure, NotInstalled
+
+_URGENCY: Final = threading.RLock()
+"""Held while this process is raised, so that no other thread starts a copy in its session."""
 
 
 class Account:
@@ -46,7 +51,16 @@ class Account:
         source: int = subprocess.DEVNULL,
         errors: int = subprocess.STDOUT,
     ) -> subprocess.Popen[bytes]:
-        """Start a program as the user. It does not get the agent's environment, which has the password."""
+        """Start a server, a copy or a user's script as the user. It gets the normal weight."""
+        with _URGENCY:
+            if not detached:
+                _lower()
+            return self._start(words, source, output, errors, detached=detached)
+
+    def _start(
+        self, words: Sequence[object], source: int, output: Any, errors: int, *, detached: bool
+    ) -> subprocess.Popen[bytes]:
+        """Start a program. It does not get the agent's environment, which has the password."""
         return subprocess.Popen(
             [str(word) for word in words],
             stdin=source,
@@ -60,12 +74,30 @@ class Account:
         )
 
     def run(self, *words: object) -> str:
-        """Return the output of a program. Raise AgentFailure if it fails."""
-        process = self.spawn(words, subprocess.PIPE)
+        """Return the output of a short tool. Raise AgentFailure if it fails."""
+        process = self._start(words, subprocess.DEVNULL, subprocess.PIPE, subprocess.STDOUT, detached=False)
         said = process.communicate()[0].decode(errors="replace").strip()
         if process.returncode:
             raise AgentFailure(f"{words[0]}: {said}")
         return said
+
+
+@contextmanager
+def urgent() -> Iterator[None]:
+    """Raise the weight of a keeper while clients wait for it."""
+    with _URGENCY:
+        with privileged():
+            weight.raise_daemon()
+        try:
+            yield
+        finally:
+            _lower()
+
+
+def _lower() -> None:
+    if weight.is_raised():
+        with privileged():
+            weight.lower_daemon()
 
 
 def privileged() -> AbstractContextManager[None]:

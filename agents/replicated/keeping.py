@@ -15,7 +15,7 @@ from contextlib import chdir, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from agents.replicated import rules, verdict, void
-from agents.replicated.account import privileged
+from agents.replicated.account import privileged, urgent
 from agents.replicated.cluster import Cluster, NoQuorum, NotNow, Outpaced, Replaying, View
 from agents.replicated.facts import Report, Stage
 from agents.replicated.files import Notebook
@@ -97,7 +97,7 @@ class Keeping(ABC):
             # The connection becomes readable when the server ends.
             watched = [each.fileno() for each in (requests, self._watched()) if each is not None]
             if requests.fileno() in select.select(watched, [], [], pause_s)[0]:
-                with suppress(ConnectionError), requests.accept()[0] as agent:
+                with urgent(), suppress(ConnectionError), requests.accept()[0] as agent:
                     if request := agent.recv(256).decode():
                         agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
+from agents import weight
 from agents.dataclass_cache import kept
 from agents.syscalls import release_free_memory
 from crm.daemon import worker
@@ -51,6 +52,7 @@ def main(argv: list[str] | None = None) -> int:
 
     import asyncio
     import signal
+    from concurrent.futures import ThreadPoolExecutor
 
     with kept("crm"):
         from agents.heap import Heap
@@ -62,6 +64,7 @@ def main(argv: list[str] | None = None) -> int:
 
     async def serve() -> int:
         loop = asyncio.get_running_loop()
+        loop.set_default_executor(ThreadPoolExecutor(initializer=weight.pass_on))  # Changes wait for their writes.
         policy = PolicyClient(lambda number, graph, error: node.on_decided(number, graph, error), pid, channel)
         node = Node(settings, policy)
         loop.set_exception_handler(lambda _, context: _on_loop_error(node, context))

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TypeVar
 
+from agents import weight
+
 _Result = TypeVar("_Result")
 
 
@@ -17,7 +19,7 @@ async def in_own_thread(work: Callable[[], _Result]) -> _Result:
     All trees that lxml parses in one thread share a table of names, which has no lock. A thread of a pool would use its
     table again, while the event loop changes the tree that it has got earlier.
     """
-    thread = ThreadPoolExecutor(1, "xml")
+    thread = ThreadPoolExecutor(1, "xml", weight.pass_on)
     try:
         return await asyncio.get_running_loop().run_in_executor(thread, work)
     finally:

@@ -18,6 +18,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from agents import weight
 from crm.controller.graph import Graph
 from crm.daemon import graph_pieces
 from crm.daemon.worker import ANSWER, CHECKS, DECISION_LIMIT_S, HEALTH, METRICS, OK, QUESTION
@@ -138,6 +139,7 @@ class PolicyClient:
         finally:
             theirs.close()
         self._pid = self._spawned.pid
+        weight.pass_on(self._pid)
         self._channel = ours
         _log.info("started a policy worker (process %d)", self._pid)
         return ours

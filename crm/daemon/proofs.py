@@ -70,6 +70,7 @@ async def ask(proof: Mapping[str, str]) -> dict[str, str] | None:
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
+        start_new_session=True,  # A login gets none of the daemon's weight.
     )
     try:
         async with asyncio.timeout(LIMIT_S):

@@ -36,6 +36,7 @@ import signal
 import sys
 import time
 
+from agents import weight
 from agents.syscalls import pidfd_open, pidfd_send_signal
 from crm.daemon.corosync_unit import follow_corosync
 from crm.resolved import Kept, write_file
@@ -124,6 +125,7 @@ class Child:
                 self._become_child()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        weight.pass_on(self.pid)
         if self.fate:
             # The peers and the watchdog count down already. On a busy machine, the start of Python can take longer.
             with contextlib.suppress(OSError):  # messaging logs that it has no real-time priority
@@ -390,6 +392,7 @@ def _validate(config: str) -> str:
     try:
         command = [sys.executable, "-m", "crm.config", "resolve", config, "--output", written]
         pid = os.posix_spawn(command[0], command, os.environ, file_actions=[(os.POSIX_SPAWN_DUP2, 2, 1)])
+        weight.pass_on(pid)
         _, raw = os.waitpid(pid, 0)
         if os.waitstatus_to_exitcode(raw) != 0:
             raise Fatal(f"{config} is not usable, see above", EX_CONFIG)
@@ -424,6 +427,7 @@ def main(argv: list[str] | None = None) -> int:
     # Signals stay blocked until all children are known: a stop during the start also ends what an earlier vigild left
     # running.
     signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    raised = weight.raise_daemon()
     try:
         resolved = resolve(config)
         with open(resolved, encoding="utf-8") as file:  # noqa: PTH123
@@ -437,6 +441,8 @@ def main(argv: list[str] | None = None) -> int:
             follow_corosync(settings["cluster"].get("messaging") == "corosync")
         except OSError as error:
             say(f"systemd's order of corosync and vigild is not set: {error}", "WARNING")
+        if not raised:
+            say("recoveries get no higher priority: that needs CAP_SYS_NICE, and a start with the normal priority")
         messaging, crm = (
             Child(name, [sys.executable, "-m", module, "--config", resolved], run_dir, log_file)
             for name, module in MODULES.items()

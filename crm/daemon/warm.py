@@ -17,6 +17,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from agents import weight
 from crm.warm.client import SOCKET
 
 QUICK_S: Final = 2.0
@@ -67,6 +68,7 @@ async def _run(listener: socket.socket) -> None:
     try:
         command = (sys.executable, "-m", "crm.warm.process", str(listener.fileno()), str(theirs))
         process = await asyncio.create_subprocess_exec(*command, pass_fds=(listener.fileno(), theirs))
+        weight.pass_on(process.pid)  # An agent may be waiting. Each command gets the weight of its caller.
     except BaseException:
         os.close(alive)
         raise

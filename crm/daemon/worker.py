@@ -26,6 +26,7 @@ import struct
 import sys
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from agents import weight
 from agents.dataclass_cache import kept
 from agents.syscalls import release_free_memory
 from crm.cib.looks import MARKS
@@ -72,6 +73,7 @@ def fork() -> tuple[int, socket.socket]:
     if pid == 0:
         ours.close()
         run(theirs)
+    weight.pass_on(pid)
     theirs.close()
     return pid, ours
 

@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from agents import weight
 from agents.dataclass_cache import kept
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         arguments.run_dir.mkdir(parents=True, exist_ok=True)
         logs.start("remote", arguments.log_file, arguments.log_level)
+        weight.raise_daemon()
         return asyncio.run(_serve(own, arguments))
     except OSError as error:
         return _refuse(f"{error.filename}: {error.strerror}" if error.filename else str(error))

@@ -17,6 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agents import weight
+
 EQUAL: Final = ("Uid", "CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb", "NoNewPrivs", "Seccomp")
 READ: Final = frozenset((*EQUAL, "Gid", "Groups"))
 """Lines of /proc/PID/status that are compared. Those in `EQUAL` must be the same in both processes."""
@@ -80,6 +82,13 @@ def adopt(pid: int, ours: Surroundings) -> None:
                 Path("/proc/self/loginuid").write_text(theirs.login)
     except (OSError, ValueError) as error:
         raise Unlike(str(error)) from None
+
+
+def begin_session(pid: int) -> None:
+    """Give this process a new session, with the weight of the caller's session."""
+    os.setsid()
+    if nice := int(_text(pid, "autogroup").partition(" nice ")[2] or 0):
+        weight.set_session(os.getpid(), nice)
 
 
 def _take_groups(theirs: Mapping[str, str], ours: Mapping[str, str]) -> None:

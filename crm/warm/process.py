@@ -31,7 +31,7 @@ from itertools import islice
 from typing import Any, Final, NoReturn
 
 from agents.dataclass_cache import Methods
-from crm.warm.caller import Surroundings, adopt
+from crm.warm.caller import Surroundings, adopt, begin_session
 from crm.warm.client import DONE, GO, MAGIC, STREAMS
 from crm.warm.commands import METHODS, run, suits
 from crm.warm.sources import Sources
@@ -241,7 +241,7 @@ class _Command:
         if not suits(name, words[1:], terminal=os.isatty(descriptors[1])):
             raise Refused("needs its terminal")
         adopt(pid, self.warm.surroundings)
-        os.setsid()
+        begin_session(pid)
         os.fchdir(descriptors[0])
         os.umask(int(umask))
         for number, descriptor in enumerate(descriptors[1:]):

@@ -1,5 +1,7 @@
 """Machines in namespaces, with a switch for each of their interfaces. They run any one program.
 
+The program has a session of its own, as under systemd.
+
 A machine's folder is /run/site inside, so all machines of both systems use the same paths. Looking at its addresses
 starts no process. The switches and machines end with this process, because they wait for the end of their input.
 """
@@ -33,7 +35,7 @@ echo "$1 $user:$id $now" >> {SITE}/checks
 BOOT = f"""mount -t tmpfs -o mode=755 tmpfs /run; mkdir {SITE}; mount --bind "$1" {SITE}; hostname "${{1##*/}}"; shift
 TZ=UTC ip -o -tshort monitor address >> {SITE}/events &
 echo; read -r _
-"$@" >> {SITE}/log 2>&1 &
+setsid "$@" >> {SITE}/log 2>&1 &
 while read -r _; do kill $!; done
 """
 
