@@ -7,9 +7,9 @@ program's environment has the same token. When the program has started, its proc
 when the program has ended. `end_orphans` reads the remaining files, and ends those agents with their process groups.
 
 A process id alone proves nothing after a while, because it may be in use again. A process is the agent if it has the
-id, the token in its environment, and the program on its command line. If the daemon died before it could write the id,
-all processes are searched for the token. A group whose leader has ended by itself is left alone. The agent has finished
-its work, and the rest of the group is the service.
+id, and the token in its environment. It may have become another program, as all agents in Python do. If the daemon died
+before it could write the id, all processes are searched for the token and the program. A group whose leader has ended
+by itself is left alone. The agent has finished its work, and the rest of the group is the service.
 
 The folder is on a file system that does not survive a reboot, so nothing is synced.
 
@@ -169,8 +169,9 @@ class _Record:
 
 
 async def _end(record: _Record, by_token: dict[str, list[int]]) -> Orphan:
-    candidates = [record.pid] if record.pid else by_token.get(record.token, [])
-    found = [pid for pid in candidates if _token_of(pid) == record.token and _runs(pid, record.program)]
+    searched = [pid for pid in by_token.get(record.token, []) if _runs(pid, record.program)]
+    candidates = [record.pid] if record.pid else searched
+    found = [pid for pid in candidates if _token_of(pid) == record.token]
     pid, alive = (found[0], True) if found else (record.pid, False)
     if alive:
         await end_group(pid)

@@ -467,10 +467,12 @@ asyncio.run(runner.run(Operation(AgentId.parse("ocf:test:it"), "start", "web")))
 
 
 @pytest.fixture
-def orphan(workshop: Workshop) -> Iterator[int]:
+def orphan(workshop: Workshop, request: pytest.FixtureRequest) -> Iterator[int]:
     """Yield the pid of an agent whose runner was killed."""
     pid = workshop.folder / "pid"
-    workshop.agent(f"trap '' TERM; sleep 600 & echo $$ > {pid}; wait; wait; sleep 600")
+    recorded = f"until grep -qx $$ {workshop.folder}/operations/*; do :; done"
+    body = f'{recorded}; trap "" TERM; sleep 600 & echo $$ > {pid}; wait; wait; sleep 600'
+    workshop.agent(getattr(request, "param", "{}").format(body))
     script = SCENE.format(root=str(ROOT), folder=str(workshop.folder))
     runner = subprocess.Popen([sys.executable, "-c", script])
     leader = int(read_when_there(pid))
@@ -481,6 +483,7 @@ def orphan(workshop: Workshop) -> Iterator[int]:
         os.killpg(leader, signal.SIGKILL)
 
 
+@pytest.mark.parametrize("orphan", ["{}", "exec sh -c '{}'"], indirect=True)
 def test_a_new_runner_ends_the_agents_of_a_killed_runner(workshop: Workshop, orphan: int) -> None:
     assert alive(orphan)
     (found,) = asyncio.run(Ledger(workshop.folder / "operations").end_orphans())
