@@ -175,7 +175,7 @@ class Patroni:
 @contextmanager
 def vigil() -> Iterator[Vigil]:
     without_archive = SERVICES["postgresql"]._replace(set_up=partial(postgresql, settings=""))
-    with built(without_archive, timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
+    with built(without_archive, timers=VIGIL_TIMERS, interval_s=INTERVAL_S, forgets=False) as site:
         yield Vigil(site)
 
 

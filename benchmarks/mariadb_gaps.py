@@ -35,7 +35,7 @@ def main() -> int:
     busy.add_option(parser)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the labs are taken down
-    with vigil() as peer, built(SERVICES["mariadb"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
+    with vigil() as peer, built(SERVICES["mariadb"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, forgets=False) as site:
         gaps: dict[Vigil, Gaps] = {each: defaultdict(list) for each in (MariaDB(site), peer)}
         with busy.loops(options.load):
             for event, system in itertools.product(EVENTS * options.rounds, gaps):

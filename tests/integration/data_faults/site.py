@@ -117,19 +117,19 @@ def built(
     timers: Timers = UNHURRIED,
     limit_s: float = ANSWER_LIMIT_S,
     interval_s: float = INTERVAL_S,
-    flushes: bool = False,
+    forgets: bool = True,
 ) -> Iterator[Site]:
     """Yield a fenced cluster with the database, whose clients have begun. `limit_s`: the time for each wait.
 
-    The disks forget what was not synced. `flushes`: the nodes also wait for the host's disk. That only changes times,
-    because the host does not lose its power.
+    `forgets`: the disks forget what was not synced. The nodes then do not wait for the host's disk, because the host
+    does not lose its power. Otherwise they use the host's disk, like the peers of a benchmark.
     """
     with make_labs() as make:
         tie_breaker = TieBreaker.PING if nodes == 2 else TieBreaker.NONE
-        lab = make(nodes=nodes, timers=timers, tie_breaker=tie_breaker, power_on=False, forgetting_disks=True)
+        lab = make(nodes=nodes, timers=timers, tie_breaker=tie_breaker, power_on=False, forgetting_disks=forgets)
         room = lab.lab
         for node in room.nodes:
-            if not flushes:
+            if forgets:
                 subprocess.run(["tune2fs", "-o", "nobarrier", room.disk(node)], check=True, capture_output=True)
             lab.ask("power-on", node=node)
         lab.wait_formed()
