@@ -2,7 +2,6 @@
 
 conda-forge builds Python with the headers of an old Linux. Then `os.pidfd_open`, `os.memfd_create` and
 `signal.pidfd_send_signal` are missing, although the kernel has them. This module calls them through the C library.
-Their numbers are the same on all processors.
 """
 
 from __future__ import annotations
@@ -12,6 +11,7 @@ import errno
 import functools
 import os
 import signal
+import sys
 
 TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
 if TYPE_CHECKING:
@@ -19,6 +19,10 @@ if TYPE_CHECKING:
 
 _PIDFD_SEND_SIGNAL: Final = 424
 _PIDFD_OPEN: Final = 434
+_SCHED_SETATTR: Final = {"x86_64": 314, "aarch64": 274}
+"""The other two calls have the same number on all processors."""
+_SCHED_ATTR: Final = "=IIQiIQQQ"
+_FLAG_RESET_ON_FORK: Final = 1
 _CLOSE_ON_EXEC: Final = 1
 _AT_FDCWD: Final = -100
 _RENAME_EXCHANGE: Final = 2
@@ -50,6 +54,22 @@ def exchange(one: str, other: str) -> None:
     Raise OSError if one is missing, or if the file system or the C library cannot do that.
     """
     by_library("renameat2", _AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
+
+
+def schedule(pid: int, nice: int, slice_ns: int) -> None:
+    """Set the nice value and the time slice of a normal process, but not of its children (sched_setattr(2)).
+
+    Linux before 6.12 ignores the slice, and so does this function on other processors. Raise OSError if it is refused.
+    """
+    import struct
+
+    number = _SCHED_SETATTR.get(os.uname().machine)
+    if number and sys.maxsize > 2**32:  # A 32-bit program has other numbers.
+        values = (struct.calcsize(_SCHED_ATTR), os.SCHED_OTHER, _FLAG_RESET_ON_FORK, nice, 0, slice_ns, 0, 0)
+        by_library("syscall", number, pid, struct.pack(_SCHED_ATTR, *values), 0)
+    else:
+        os.sched_setscheduler(pid, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+        os.setpriority(os.PRIO_PROCESS, pid, nice)
 
 
 def release_free_memory() -> None:

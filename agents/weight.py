@@ -15,12 +15,16 @@ from __future__ import annotations
 import contextlib
 import os
 
+from agents.syscalls import schedule
+
 TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
 if TYPE_CHECKING:
     from typing import Final
 
 NICE: Final = -10
 """The weight of nine normal processes. A normal process on the same processor still gets a tenth of it."""
+SLICE_NS: Final = 300_000
+"""With a time slice below the usual one, a process that wakes need not wait for the end of another one's slice."""
 
 
 def raise_process(pid: int) -> bool:
@@ -29,8 +33,7 @@ def raise_process(pid: int) -> bool:
         policy = os.sched_getscheduler(pid) & ~os.SCHED_RESET_ON_FORK
         if policy != os.SCHED_OTHER or os.getpriority(os.PRIO_PROCESS, pid):
             return False
-        os.sched_setscheduler(pid, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
-        os.setpriority(os.PRIO_PROCESS, pid, NICE)
+        schedule(pid, NICE, SLICE_NS)
     except OSError:
         return False
     return True

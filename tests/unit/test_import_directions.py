@@ -33,7 +33,7 @@ ALLOWED: dict[str, set[str]] = {
     "agents.dataclass_cache": set(),
     "agents.output": set(),
     "agents.syscalls": set(),
-    "agents.weight": set(),
+    "agents.weight": {"agents.syscalls"},
     "messaging.log_limit": set(),
     "messaging": {"agents.dataclass_cache", "agents.output", "agents.syscalls", "messaging.log_limit"},
     "agents.durations": set(),
