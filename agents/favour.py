@@ -72,6 +72,11 @@ class Favour:
             os.setpriority(os.PRIO_PGRP if self._with_children else os.PRIO_PROCESS, self._pid, nice)
 
 
+def for_tool() -> Favour | None:
+    """Return the favour for a short tool that a recovery waits for; None if this process is not raised."""
+    return Favour(set(), with_children=False) if weight.is_raised() else None
+
+
 class Favours:
     """The raised agents of one daemon."""
 

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from agents import agent_output
+from agents import agent_output, favour
 from agents.command import clean_reason
 from agents.process import Ended, run_process
 from agents.types import ExecStatus, OperationResult
@@ -43,7 +43,7 @@ async def _read(unit: str, environment: Mapping[str, str], limit_s: float) -> En
     # systemd's own lines count, too. With --since, older versions print the first lines instead of the last.
     options = ("--boot", f"--lines={2 * LINES}", "--output=json", "--output-fields=MESSAGE,_PID", f"--unit={unit}")
     with suppress(OSError):
-        return await run_process((program, *options), environment, round(limit_s * 1000))
+        return await run_process((program, *options), environment, round(limit_s * 1000), favour=favour.for_tool())
     return None
 
 
