@@ -52,7 +52,7 @@ def lower_daemon() -> None:
     if is_raised():
         if os.getsid(0) == os.getpid():
             set_session(os.getpid(), 0)
-        os.setpriority(os.PRIO_PROCESS, 0, 0)
+        schedule(0, nice=0, slice_ns=0)
 
 
 def is_raised() -> bool:
