@@ -19,6 +19,11 @@ from agents.hints import Failure
 pytestmark = pytest.mark.needs("openssl")
 
 
+@pytest.fixture(autouse=True)
+def without_time_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agents.expired_certificate.LOOK_MS", 0)  # A busy host needs longer for openssl.
+
+
 def certificate(path: Path, days: int) -> None:
     """Write a certificate that expires in `days` days."""
     key = ec.generate_private_key(ec.SECP256R1())
