@@ -29,6 +29,7 @@ from crm.lab import busy
 FIRST_HOST, MAX_ADDRESSES = 10, 240
 PRIORITIES = {"n1": 150, "n2": 100}
 POWER_CUT_LIMIT = 0.9
+LIMITS_UNDER_LOAD = {"power cut": 0.6, "boot alone": 1.0}
 FAULTS = {
     "boot alone": ("boot n1", ""),
     "power cut": ("cut n1", "boot n1"),
@@ -88,7 +89,8 @@ def report(rounds: int, count: int = 1, faults: Sequence[str] = USUAL_FAULTS, lo
         ratio = statistics.median(ours) / statistics.median(theirs)
         sys.stdout.write(f"| {fault} | {' | '.join(cells)} | {ratio:.2f} |\n")
         worst = max(ratio, max(ours) / max(theirs))
-        if worst > POWER_CUT_LIMIT if fault == "power cut" else statistics.median(ours) > max(theirs):
+        missed = worst > POWER_CUT_LIMIT if fault == "power cut" else statistics.median(ours) > max(theirs)
+        if missed or (load and ratio > LIMITS_UNDER_LOAD.get(fault, ratio)):
             slow.append(f"TOO SLOW: {fault}\n")
     sys.stdout.writelines(slow)
     return int(bool(slow))
