@@ -78,14 +78,14 @@ def test_a_planned_device_confirms_only_what_it_has_switched(kind, plugs):
         plan = planned(request)
         assert any("cannot confirm the fencing" in each for each in plan.warnings)
         agent, parameters = plan.trials[0].agent, plan.trials[0].parameters
+        room = Room([device("power", agent, **parameters)], proves=True)
+        assert room.fence("n2").confirmed, room.results
+        # The refusals come last, because the request of an agent that has timed out may still be on its way.
         hasty = device("power", agent, **parameters, pcmk_off_timeout="4s", pcmk_off_retries="1")
         for mood in ("busy", "locked", "read-only"):
             plugs[".mood"] = mood
             assert not Room([hasty], proves=True).fence("n2", "off").confirmed
-        plugs[".mood"] = ""
-        answer = Room([device("power", agent, **parameters)], proves=True).fence("n2")
-    assert answer.confirmed, answer.text
-    assert plugs.journal == ["off 102", "on 102"]
+    assert plugs.journal == ["off 102", "on 102"], room.results
 
 
 @pytest.mark.parametrize("kind", KINDS)
