@@ -188,7 +188,7 @@ def test_a_mass_deletion_is_an_event(shop: Shop) -> None:
     shop.sh(primary, "mkdir /srv/shop/cache; cd /srv/shop/cache; touch $(seq 100)")
     shop.until(spare, "ls /srv/shop/cache/99")
     shop.sh(primary, "rm -r /srv/shop/cache")
-    shop.until(primary, "crm events | grep 'mass deletion.*crm files restore shop --mass'")
+    shop.until(primary, "COLUMNS= crm events | grep 'mass deletion.*crm files restore shop --mass'")
 
 
 @pytest.mark.extended
