@@ -1,7 +1,7 @@
 """Give a node its own disk. Other nodes and the host do not see the node's changes.
 
 The changes survive a power cut, and are deleted with the lab. The disk is a sparse file in the lab's folder that
-contains a file system. At boot, every folder of the host's root becomes an overlay: the host's files are the lower
+contains a file system. At boot, the root and each of its folders become overlays: the host's files are the lower
 layer, and the node's changes go to the disk. Other mounted file systems get an overlay each. Some folders must be the
 same for the host and the node: the lab's folder (sockets, state, logs), the programs, and the folders of agents under
 development. They are mounted again on top of the overlays. /tmp is the host's, for files that nodes share. A node with
@@ -48,7 +48,10 @@ REAL = frozenset(("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "overla
 IN_MEMORY = ("/var/log", "/var/tmp", "/var/lib/nginx", "/var/lib/heartbeat")
 """Folders in memory that a node has for itself if it has no disk."""
 _MS_BIND = 0x1000
+_MS_MOVE = 0x2000
 _MS_REC = 0x4000
+_MS_UNBINDABLE = 0x20000
+_MS_PRIVATE = 0x40000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -137,6 +140,23 @@ def insert(disk: Path, same: Iterable[Path], own_tmp: bool, state: Path | None =
         folder.chmod(folder.stat().st_mode | stat.S_IXOTH)
     if state:
         _take_state(state)
+    _take_root(tops)
+
+
+def _take_root(tops: Iterable[Path]) -> None:
+    """Cover the root itself, so that a new folder like /data is on the disk too. The `tops` keep their mounts."""
+    root, here = KEPT / "root", Path.cwd()
+    root.mkdir()
+    _cover(Path("/"), root, TOP)
+    mount("", root, "", _MS_UNBINDABLE)  # Otherwise its /run would have another copy of it.
+    for path in tops:
+        mount(str(path), root / path.name, "", _MS_BIND | _MS_REC)
+    mount("", root, "", _MS_PRIVATE)
+    # A mount on / only counts for processes that enter the node later. This one has to change its root.
+    os.chdir(root)
+    mount(".", Path("/"), "", _MS_MOVE)
+    os.chroot(".")
+    os.chdir(here if here.is_dir() else "/")
 
 
 def _take_state(state: Path) -> None:

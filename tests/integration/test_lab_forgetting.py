@@ -109,3 +109,17 @@ def test_a_full_disk_takes_no_byte_until_it_is_freed_or_the_node_boots(made):
 def test_a_node_with_systemd_forgets_too(make_lab):
     made = make_lab(nodes=1, systemd=True, forgetting_disks=True)
     assert any(left_after(made, "echo -n er >> /srv/file", crash) == "old" for _ in range(TRIES))
+
+
+def test_a_new_folder_in_the_root_belongs_to_one_node_and_forgets(made):
+    folder = f"/vigil-test-{os.getpid()}"
+    # Process 1 starts the services, and a command enters the node later. Both must have the same root.
+    sh(made, "n1", f"mkdir /proc/1/root{folder} && echo synced > {folder}/old && sync -f {folder}")
+    assert not Path(folder).exists()
+    sh(made, "n2", f"test ! -e {folder}")
+
+    def left():
+        left_after(made, f"rm -f {folder}/new; sync -f {folder}; echo unsynced > {folder}/new", crash)
+        return sh(made, "n1", f"cat {folder}/*").split()
+
+    assert any(left() == ["synced"] for _ in range(TRIES))
