@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup site test-changed test-folders demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto dist test-dist deb clean
+.PHONY: help setup site test-changed test-folders test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto dist test-dist deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -61,7 +61,7 @@ IN_LABS := -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed"
 units: setup
 	$(PYTEST) -q $(PART) tests/unit $(OR_NONE)
 
-test-simulations: ## a whole suite
+test-simulations: ## the simulator, properties and scenarios
 computed test-simulations: setup
 	$(BIN)/python tests/spare_time.py $(PYTEST) -q $(PART) -n 2 --dist worksteal --timeout 1800 tests/scenarios tests/properties tests/simulation
 
@@ -75,13 +75,21 @@ undisturbed: setup
 	$(PYTEST) -q $(PART) -m undisturbed tests/integration $(OR_NONE)
 
 # The suites of tests/suites.py.
-test-console test-databases test-folders test-packages test-recipes test-hosting test-contracts: setup ## a whole suite
+test-console: ## the web console, in a browser
+test-databases: ## PostgreSQL, MariaDB, Redis and their wizards
+test-folders: ## mirrored folders
+test-sites: ## random faults, silent faults and upgrades of all workloads
+test-packages: ## packages, pip, Ansible, the takeover from Pacemaker
+test-recipes: ## the recipes, load balancers and the import of keepalived
+test-hosting: ## virtual machines and containers
+test-contracts: ## Debian's agents, systemd and Pacemaker's tools
+test-console test-databases test-folders test-sites test-packages test-recipes test-hosting test-contracts: setup
 	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
 
-test-labs: setup undisturbed ## a whole suite
+test-labs: setup undisturbed ## the tests with machines that no other suite has
 	$(PYTEST) -q --suite labs $(IN_LABS) tests/integration
 
-test-units: setup ## a whole suite
+test-units: setup ## all unit tests
 	$(PYTEST) -q --suite units -n 2 --dist worksteal tests/unit
 
 test-storage: setup ## DRBD, NFS and shared disks in emulated machines

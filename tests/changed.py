@@ -2,15 +2,16 @@
 
 `make test-changed BASE=COMMIT` runs them. The change is all that differs from that commit, also if it is not committed.
 A source file concerns the suites of its folder (`suites.FOLDERS`). A test concerns its own suite, and a helper those
-of the tests that import it.
+of the tests that import it. A page also concerns the tests that name it, because they type its commands.
 """
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import suites
@@ -21,7 +22,7 @@ _IMPORT = re.compile(r"^\s*(?:from|import) (\w+)", re.MULTILINE)
 
 def changed_files(base: str, root: Path = ROOT) -> list[str]:
     def listed(*words: str) -> list[str]:
-        return subprocess.check_output(["git", *words], cwd=root, text=True).split("\0")[:-1]
+        return os.fsdecode(subprocess.check_output(["git", *words], cwd=root)).split("\0")[:-1]
 
     # Without --no-renames, git would not name the folder that a file has left.
     changed = listed("diff", "-z", "--name-only", "--no-renames", f"{base}^{{commit}}", "--")
@@ -33,38 +34,60 @@ def _names(file: Path) -> set[str]:
     return {file.stem, *file.parts[1:-1]}
 
 
-def _users(file: Path, tests: Path) -> set[Path]:
-    """Return a file below tests/, and all that import it, also through others."""
-    imports = {each.relative_to(tests): set(_IMPORT.findall(each.read_text("utf-8"))) for each in tests.rglob("*.py")}
-    found, names = {file}, _names(file)
-    while more := {each for each, imported in imports.items() if imported & names} - found:
+def _users(files: set[Path], imports: Mapping[Path, set[str]]) -> set[Path]:
+    """Return the tests among these files below tests/, and all that import one of them, also through others."""
+    found = set(files)
+    while True:
+        names = set().union(*map(_names, found))
+        more = {each for each, imported in imports.items() if imported & names} - found
+        if not more:
+            return {each for each in found if each.match("test_*.py")}
         found |= more
-        names = names.union(*map(_names, more))
-    return found
 
 
-def _suites_of_test_file(file: Path, tests: Path) -> set[str]:
-    users = [each for each in _users(file, tests) if each.name.startswith("test_")]
-    if file.name == "conftest.py" or not users:  # Tests use fixtures and data without an import.
-        users = [each.relative_to(tests) for each in tests.joinpath(*file.parts[:-1][:1]).rglob("test_*.py")]
-    return {suites.suite_of(str(each)) for each in users}
+def _naming(name: str, texts: Mapping[Path, str]) -> set[Path]:
+    """Return the files that have this name as a part of a path."""
+    part = re.compile(f'["/]{re.escape(name)}["/]')
+    return {each for each, text in texts.items() if name in text and part.search(text)}
+
+
+def _tests_of_test_file(file: Path, texts: Mapping[Path, str], imports: Mapping[Path, set[str]]) -> set[Path]:
+    if file.name != "conftest.py" and (users := _users({file}, imports)):
+        return users
+    # Tests use fixtures and data without an import. If nothing shows which tests do, each of them may.
+    every = {each for each in texts if each.match("test_*.py")}
+    top = Path(*file.parts[:-1][:1])
+    return {each for each in every if each.is_relative_to(top)} or _users(_naming(top.name, texts), imports) or every
+
+
+def _suites_of_source(file: Path) -> set[str]:
+    row = next(suites.FOLDERS[str(each)] for each in (file, *file.parents) if str(each) in suites.FOLDERS)
+    return {"units", *row, *(["sites"] if suites.IN_SITES.intersection(row) else [])}
 
 
 def concerned(files: Iterable[str], tests: Path = ROOT / "tests") -> list[str]:
     """Return the suites for these paths of the checkout, in the order of `suites.SUITES`."""
+    modules = filter(Path.is_file, tests.rglob("*.py"))  # An editor's lock is a link to nowhere.
+    texts = {each.relative_to(tests): each.read_text("utf-8", "replace") for each in modules}
+    imports = {each: set(_IMPORT.findall(text)) for each, text in texts.items()}
     found: set[str] = set()
+    users: set[Path] = set()
     for file in map(Path, files):
         if file.parts[0] == "tests":
-            found |= _suites_of_test_file(file.relative_to("tests"), tests)
+            users |= _tests_of_test_file(file.relative_to("tests"), texts, imports)
         else:
-            row = next(str(folder) for folder in file.parents if str(folder) in suites.FOLDERS)
-            found |= {"units", *suites.FOLDERS[row]}
+            found |= _suites_of_source(file)
+        if file.suffix == ".md":
+            users |= _users(_naming(file.name, texts), imports)
+    found |= {suites.suite_of(str(each)) for each in users}
     return [name for name in suites.SUITES if name in found]
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 2:
         sys.exit("expected a commit, as in: make test-changed BASE=main")
+    if not (ROOT / ".git").exists():
+        sys.exit(f"{ROOT} has no git history; expected a clone. `make help` lists the suites")
     try:
         sys.stdout.write(" ".join(concerned(changed_files(sys.argv[1]))) + "\n")
     except subprocess.CalledProcessError:

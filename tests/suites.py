@@ -19,8 +19,9 @@ def _labs(names: str) -> tuple[str, ...]:
 
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
-    "databases": _labs("postgresql mariadb paf data_ database_ replicated_databases void_database"),
+    "databases": _labs("postgresql mariadb paf database_ replicated_databases void_database"),
     "folders": _labs("folder"),
+    "sites": _labs("data_ silent_faults"),
     "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),
     "recipes": _labs("recipes keepalived beside_keepalived director routed_addresses booth two_sites monitoring"),
     "hosting": _labs("hosting"),
@@ -33,15 +34,21 @@ SUITES: dict[str, tuple[str, ...]] = {
     "dist": ("portable/",),
 }
 """A test belongs to the first suite that has it. `make test-NAME` runs a suite."""
+IN_SITES = frozenset(("databases", "folders", "recipes", "hosting", "labs"))
+"""The tests of `sites` mix the subjects of these suites. So they guard each source folder that has one of them."""
 
 _ROWS = {
-    "labs simulations": "messaging crm/attributes crm/cib crm/controller crm/daemon crm/interlock crm/remote",
+    "labs simulations": "crm/attributes crm/cib crm/controller crm/interlock crm/remote",
+    "labs simulations storage": "messaging crm/daemon",
+    "labs simulations databases folders storage": "crm/policy/replicas",
     "labs simulations contracts storage": "fencing",
     "labs simulations databases folders": "crm/policy crm/rehearsal crm/verbs",
     "labs simulations console": "crm/commands crm/editing crm/why",
-    "labs contracts": "agents agents/alerts agents/built_in agents/sdk agents/workbench crm/executor crm/tools",
-    "labs contracts recipes databases folders hosting": "agents/ocf agents/shipped",
+    "labs contracts": "agents/alerts agents/built_in agents/sdk agents/workbench crm/executor crm/tools",
+    "labs contracts storage": "crm/tools/dlm_fence.py",
+    "labs contracts recipes databases folders hosting storage": "agents agents/ocf agents/shipped",
     "labs console databases folders packages": "crm/shell",
+    "labs console databases folders packages storage": "crm/shell/cluster",
     "labs console folders hosting": "agents/application crm/protect",
     "labs console databases folders hosting": "agents/conditions agents/inspections crm/conditions crm/node_steps crm/work",
     "labs console": "crm/api crm/fence_setup",
@@ -49,16 +56,19 @@ _ROWS = {
     "labs": "crm/alerts crm/availability crm/client crm/events crm/gateway crm/lab",
     "simulations": "crm/simulator",
     "console": "crm/console crm/manual docs/site",
-    "databases": "agents/mariadb agents/postgresql agents/preparation crm/wizards",
+    "databases": "agents/mariadb agents/postgresql agents/preparation",
+    "databases recipes simulations storage": "crm/wizards",
+    "databases recipes simulations": "docs/recipes",
     "databases folders": "agents/replicated",
     "folders": "agents/folders",
     "hosting": "agents/guests",
-    "recipes": "agents/director agents/routing agents/vrrp crm/keepalived crm/metrics docs/recipes",
-    "packages debian-13 dist": "install crm/installation",
+    "recipes": "agents/director agents/routing agents/vrrp crm/keepalived crm/metrics",
+    "packages debian-13 dist": "install crm/installation pyproject.toml setup.py constraints.txt",
+    "packages storage debian-13 dist": "install/system",
     "": ". .ci benchmarks docs",
 }
 FOLDERS = {folder: tuple(names.split()) for names, folders in _ROWS.items() for folder in folders.split()}
-"""The suites that test each source folder, besides `units`. The nearest folder of a file counts."""
+"""The suites that test each source folder, besides `units`. A file without a row has that of its nearest folder."""
 
 WORKLOADS = (
     "an address with a web server",

@@ -19,17 +19,18 @@ def test_each_folder_has_a_row_and_each_row_a_folder_and_real_suites():
     tops = {"agents", "crm", "fencing", "messaging", "install", "docs", "benchmarks", ".ci", "."}
     tops |= {each.parent.name for each in ROOT.glob("*/__init__.py")}
     assert {str(each.relative_to(ROOT)) for each in parts} | tops <= set(suites.FOLDERS)
-    assert [folder for folder in suites.FOLDERS if not (ROOT / folder).is_dir()] == []
-    assert {name for row in suites.FOLDERS.values() for name in row} | {"units"} == set(suites.SUITES)
+    assert [folder for folder in suites.FOLDERS if not (ROOT / folder).exists()] == []
+    assert {name for row in suites.FOLDERS.values() for name in row} | {"units", "sites"} == set(suites.SUITES)
 
 
 @pytest.mark.parametrize(
     ("files", "expected"),
     [
         ([], ""),
-        (["agents/mariadb/keeper.py"], "databases units"),
-        (["agents/replicated/rules.py", "crm/console/static/gone.css"], "console databases folders units"),
-        (["docs/internals/testing.md", "README.md"], "units"),
+        (["agents/mariadb/keeper.py"], "databases sites units"),
+        (["agents/replicated/rules.py", "crm/console/static/gone.css"], "console databases folders sites units"),
+        (["docs/internals/new.md", "LICENSE"], "units"),
+        (["pyproject.toml"], "packages units debian-13 dist"),
         (["tests/integration/test_mariadb_agent.py"], "databases"),
         (["tests/integration/bare_mariadb.py"], "databases"),
         (["tests/integration/beside_keepalived/room.py"], "recipes"),
@@ -39,6 +40,37 @@ def test_each_folder_has_a_row_and_each_row_a_folder_and_real_suites():
 )
 def test_a_change_concerns_the_suites_of_its_folders(files, expected):
     assert changed.concerned(files) == expected.split()
+
+
+@pytest.mark.parametrize(
+    ("file", "guard"),
+    [
+        ("agents/folders/__init__.py", "integration/test_data_faults.py"),
+        ("agents/postgresql/__init__.py", "integration/test_silent_faults.py"),
+        ("agents/director/__init__.py", "integration/test_silent_faults.py"),
+        ("agents/keeper.sh", "integration/test_mariadb_agent.py"),
+        ("agents/dlm.py", "storage/test_gfs2.py"),
+        ("crm/policy/replicas/drbd_bans.py", "storage/test_drbd.py"),
+        ("messaging/tiebreak/qdisk.py", "storage/test_fencing_by_storage.py"),
+        ("crm/wizards/builtin.py", "properties/test_shipped_goals.py"),
+        ("docs/guide/installation.md", "integration/test_packages.py"),
+        ("docs/recipes/drbd.md", "storage/test_nfs.py"),
+        ("docs/recipes/containers.md", "integration/test_hosting.py"),
+        ("tests/releases/a04808e.json", "unit/test_public_modules.py"),
+    ],
+)
+def test_a_change_runs_the_test_that_guards_it(file, guard):
+    assert (ROOT / file).exists() and (suites.TESTS / guard).exists()
+    assert suites.suite_of(guard) in changed.concerned([file])
+
+
+def test_data_outside_the_suites_concern_the_tests_that_name_their_folder_or_else_all(tmp_path):
+    for name, text in {"unit/test_a.py": 'TESTS / "samples"', "storage/test_b.py": "# samples"}.items():
+        (tmp_path / name).parent.mkdir()
+        (tmp_path / name).write_text(text)
+    (tmp_path / "unit/.#test_a.py").symlink_to("the lock of an editor")
+    assert changed.concerned(["tests/samples/test_1.json"], tmp_path) == ["units"]
+    assert changed.concerned(["tests/unknown/1.json"], tmp_path) == ["units", "storage"]
 
 
 def test_a_helper_concerns_the_tests_that_use_it_through_another_one(tmp_path):
