@@ -133,7 +133,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         lines.append("`make test-all` runs them.")
     if missing := sorted({need for each in left_out for need in each if not needs.has(need)}):
         lines += textwrap.wrap(f"Missing here: {', '.join(missing)}.", 118, break_on_hyphens=False)
-    if missing or terminalreporter.stats.get("skipped"):
+    skipped = [report.longrepr[2].partition("needs ")[2] for report in terminalreporter.stats.get("skipped", [])]
+    lacking = [*missing, *(need for reason in skipped for need in reason.split(", "))]
+    if any(not need.startswith(needs.OUTSIDE) for need in lacking):
         lines.append("On Debian 12, `sudo .ci/install` installs the programs and agents. Then run the tests as root.")
     if lines:
         terminalreporter.section("left out")

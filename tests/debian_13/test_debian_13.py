@@ -26,7 +26,7 @@ from test_pacemakers_place import (
 )
 
 SYSTEM = Path("/var/cache/vigil/debian-13")
-pytestmark = [pytest.mark.extended, pytest.mark.needs("systemd", str(SYSTEM)), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.extended, pytest.mark.needs("systemd", str(SYSTEM), "commit:HEAD"), pytest.mark.timeout(1800)]
 
 BUILD = "cd source; SITE=no PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels BUILD_PYTHON=python3 PYTHONPATH=$(echo /usr/share/python-wheels/pip-*)"
 DESCRIBE_ALL = """

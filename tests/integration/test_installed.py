@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.extended, pytest.mark.needs("namespaces"), pytest.mark.integration]
+pytestmark = [pytest.mark.extended, pytest.mark.needs("namespaces", "commit:HEAD"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[2]
 SDIST = "import sys; from setuptools import build_meta; print(build_meta.build_sdist(sys.argv[1]))"
@@ -62,7 +62,7 @@ class Sources:
 @pytest.fixture(scope="module")
 def sources(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sources]:
     folder = tmp_path_factory.mktemp("from")
-    subprocess.run(["git", "clone", "--quiet", ROOT, folder / "clone"], check=True, capture_output=True)
+    subprocess.run([ROOT / ".ci/lone-copy", folder / "clone"], check=True, capture_output=True)
     pip = (sys.executable, "-m", "pip", "--disable-pip-version-check")
     subprocess.run([*pip, "install", "--quiet", "--target", folder / "tools", "setuptools>=77.0.3"], check=True)
     yield Sources(folder / "clone", folder / "tools")

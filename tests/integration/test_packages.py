@@ -135,6 +135,7 @@ def test_the_documented_commands_lead_from_the_package_to_a_cluster(
     assert {path: alpha.path(path).read_bytes() for path in foreign} == foreign
 
 
+@pytest.mark.needs("commit:HEAD")
 def test_the_package_has_every_file_that_belongs_to_the_code(servers: dict[str, Server]) -> None:
     (installed,) = servers["alpha"].path("/usr/lib/vigil/lib").glob("python3*/site-packages")
     # The simulator is for developers.

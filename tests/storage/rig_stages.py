@@ -23,7 +23,7 @@ import rig_image
 from rig import NODES, Rig
 
 MARKS = [
-    pytest.mark.needs("root", "namespaces", "emulator", "mmdebstrap", "qemu-img", "ssh", "/dev/net/tun"),
+    pytest.mark.needs("root", "namespaces", "emulator", "mmdebstrap", "qemu-img", "ssh", "/dev/net/tun", "commit:HEAD"),
     pytest.mark.timeout(3600),
 ]
 KEPT = os.environ.get("VIGIL_RIG_HOME")

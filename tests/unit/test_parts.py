@@ -60,6 +60,7 @@ def test_the_rest_has_all_other_tests_and_a_missing_need_fails_only_in_ci(tmp_pa
     code, passed, said = run(tmp_path, "--part", "rest", require=require)
     assert (code, passed) == (expected, {"present", "long", "many_seeds", "emulated", "scenario"}), said
     assert "needs no-such-program, ocf:nobody:Nothing" in said
+    assert require or ".ci/install" in said
 
 
 @pytest.mark.parametrize(
@@ -87,6 +88,7 @@ def test_a_test_that_lacks_only_outside_material_is_skipped_aloud_also_in_ci(tmp
     code, _, said = run(tmp_path, "--part", "ci", "-k", "outside", require="1")
     assert code == 0, said
     assert re.search("^SKIPPED .* needs ../shared/no-such-set, commit:0123456789ab", said, re.MULTILINE)
+    assert ".ci/install" not in said
 
 
 def test_each_workload_has_one_scenario():
