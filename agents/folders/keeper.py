@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import math
 import os
-import select
 import socket
 import threading
 import time
@@ -29,6 +28,7 @@ from agents.folders.spare import InUse, Spare
 from agents.folders.witnesses import Witnesses
 from agents.folders.words import Condition
 from agents.measurement import Measurement
+from agents.readable import readable
 from agents.replicated import verdict
 from agents.replicated.cluster import NoQuorum, NotNow
 from agents.replicated.keeping import BUSY_S, CALM_S, listen
@@ -78,7 +78,7 @@ class Keeper:
             self._service.tend(promoted=self._promoted)
             self._leave_news()
             self._write_verdict()
-            ready = select.select([requests.fileno(), self._bell], [], [], CALM_S)[0]
+            ready = readable([requests.fileno(), self._bell], CALM_S)
             if self._bell in ready:
                 os.eventfd_read(self._bell)
             if requests.fileno() in ready:
@@ -271,7 +271,7 @@ class Keeper:
                 for each in spares
             ) or (not named and now - began > PATIENCE_S):
                 return
-            if select.select([self._bell], [], [], CALM_S)[0]:
+            if readable([self._bell], CALM_S):
                 os.eventfd_read(self._bell)
 
     def _store_end(self) -> None:

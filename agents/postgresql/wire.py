@@ -5,12 +5,12 @@ It knows only what the keeper needs: a Unix socket, a login without a password, 
 
 from __future__ import annotations
 
-import select
 import socket
 import struct
 from collections.abc import Mapping
 from typing import Final
 
+from agents.readable import readable
 from agents.sdk import AgentFailure
 
 _VERSION: Final = 3 << 16
@@ -53,7 +53,7 @@ class Connection:
         self._socket.sendall(struct.pack("!ci", b"Q", len(body) + 4) + body)
 
     def has_answered(self, within_s: float = 0) -> bool:
-        return bool(select.select([self._socket], [], [], within_s)[0])
+        return bool(readable([self._socket.fileno()], within_s))
 
     def rows(self) -> list[list[str]]:
         """Return the rows of all statements that were sent. NULL is an empty text."""

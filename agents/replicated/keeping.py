@@ -6,7 +6,6 @@ would make the cluster restart the server, and the replay of a long statement wo
 
 from __future__ import annotations
 
-import select
 import socket
 import time
 from abc import ABC, abstractmethod
@@ -14,6 +13,7 @@ from collections.abc import Callable
 from contextlib import chdir, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from agents.readable import readable
 from agents.replicated import rules, verdict, void
 from agents.replicated.account import privileged, urgent
 from agents.replicated.cluster import Cluster, NoQuorum, NotNow, Outpaced, Replaying, View
@@ -96,7 +96,7 @@ class Keeping(ABC):
             pause_s = BUSY_S if time.monotonic() < self._changed_s + EAGER_S else CALM_S
             # The connection becomes readable when the server ends.
             watched = [each.fileno() for each in (requests, self._watched()) if each is not None]
-            if requests.fileno() in select.select(watched, [], [], pause_s)[0]:
+            if requests.fileno() in readable(watched, pause_s):
                 with urgent(), suppress(ConnectionError), requests.accept()[0] as agent:
                     if request := agent.recv(256).decode():
                         agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
