@@ -51,7 +51,9 @@ class TestPostgresql:
             lab.wait(lambda: primary in lab.fenced_since(0), "the primary is not fenced")
             site.heal()
             lab.wait(lambda: "data-kept-aside" in str(site.status(lab.other(primary))), "no data are kept")
-            assert sh(lab, primary, f"grep -rl only_here {DATA}.aside-*/pg_wal")
+            # The keeper records the folder before it moves the data there.
+            search = f"grep -rls only_here {DATA}.aside-*/pg_wal || true"
+            lab.wait(lambda: "/pg_wal/" in sh(lab, primary, search), "the kept data lack the commit")
 
     @pytest.mark.extended
     @pytest.mark.parametrize(
