@@ -39,8 +39,10 @@ ASIDE, DELETED, REPLACED, INCOMING = "aside", "deleted", "replaced", "incoming"
 BIN: Final = (REPLACED, DELETED)
 BATCH_S: Final = 60
 DELETED_S, MASS_S = 24 * 3600, 7 * 24 * 3600
-ROOMY, BIN_SHARE = 0.2, 0.1
-"""The bin leaves the first part of the file system free, and takes at most the second."""
+BIN_SHARE: Final = 0.1
+"""The bin takes at most this part of the file system."""
+ROOMY, MAX_ROOMY_BYTES = 0.2, 20 << 30
+"""The bin leaves this part free. A large disk is not short of room just because it is well used."""
 TIGHT, MAX_TIGHT_BYTES = 0.05, 10 << 30
 """A mass deletion stays while this part is free. So does each deletion that may still become part of one."""
 RESERVE, MAX_RESERVE_BYTES = 0.02, 256 << 20
@@ -246,7 +248,7 @@ def make_room(shelf: str, size: int) -> None:
         usage = shutil.disk_usage(path)
         lacking = size + min(usage.total * RESERVE, MAX_RESERVE_BYTES) - usage.free
         if size and (lacking <= 0 or lacking <= sum(_blocks(each.path) for each in batches(shelf, *BIN))):
-            if usage.free - size < usage.total * ROOMY:
+            if usage.free - size < _roomy_bytes(usage.total):
                 tidy(shelf, size)
             lacking -= shutil.disk_usage(path).free - usage.free
         if size and lacking > 0:
@@ -272,7 +274,7 @@ def tidy(shelf: str, needed: int = 0, now_s: float | None = None) -> None:
                 plain.append(batch)
         usage = shutil.disk_usage(path)
         taken = sum(_closed_blocks(each.path) for each in plain if now_s - each.time_s > 2 * BATCH_S)
-        _shrink(plain, max(usage.total * ROOMY + needed - usage.free, taken - usage.total * BIN_SHARE), ROOMY)
+        _shrink(plain, max(_roomy_bytes(usage.total) + needed - usage.free, taken - usage.total * BIN_SHARE), ROOMY)
         tight = min(usage.total * TIGHT, MAX_TIGHT_BYTES)
         _shrink(precious, tight + needed - shutil.disk_usage(path).free, TIGHT, gently=True)
 
@@ -350,6 +352,10 @@ def _read_name(name: str) -> tuple[float, int, bool]:
         if found:
             return time.mktime(time.strptime(found[2], _HOUR)), int(found[3] or 1), False
     return 0, 1, False
+
+
+def _roomy_bytes(total: int) -> float:
+    return min(total * ROOMY, MAX_ROOMY_BYTES)
 
 
 def _sizes(top: str) -> Iterator[tuple[str, os.stat_result]]:

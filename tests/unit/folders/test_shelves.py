@@ -123,6 +123,18 @@ def test_the_bin_takes_a_tenth_of_the_disk_and_yields_inodes(disk):
     assert disk.names(*BIN) == []
 
 
+@pytest.mark.parametrize(
+    ("total_gb", "free_gb", "stays"),
+    [(250, 45, True), (8000, 1200, True), (50, 12, True), (250, 19, False), (50, 9, False)],
+)
+def test_the_bin_gives_way_only_if_both_the_free_share_and_the_free_bytes_are_few(disk, total_gb, free_gb, stays):
+    disk.total, disk.other = total_gb << 30, (total_gb - free_gb) << 30
+    for clear in (shelves.tidy, shelves.make_room):
+        disk.put(clear.__name__, REPLACED, NOON * 2)
+        clear(disk.shelf, BLOCK)
+        assert (clear.__name__ in disk.names(*BIN)) == stays
+
+
 def test_a_transfer_that_can_never_fit_does_not_empty_the_bin(disk):
     disk.put("precious", DELETED, NOON * 2, bytes(10 * BLOCK))
     disk.other = 80 * BLOCK
