@@ -13,7 +13,7 @@ from agents.postgresql.cancellations import Cancellations
 from agents.postgresql.origins import Start
 from agents.postgresql.primary import keep_slots
 from agents.postgresql.repairs import Repairs
-from agents.postgresql.replay import Replay
+from agents.postgresql.replay import Replay, Rereading
 from agents.postgresql.server import Seen, Server
 from agents.postgresql.settings import LIST, list_text, slot_of
 from agents.replicated import aside, rules
@@ -58,6 +58,7 @@ class Instance:
         self._starting_until_s = time.monotonic() + START_S
         self._before_restart: Position | None = None
         self._replay = Replay(server.given.standby_timeout)
+        self._rereading = Rereading(server.given.server_timeout)
         self._limits: Mapping[str, int] | None = None
         self._confirmed = Position(0, 0)
         self._restarted_at: Position | None = None
@@ -125,7 +126,8 @@ class Instance:
         if self._server.connection is None:
             hold = Hold.NO_WAL if self._should_run else Hold.PAUSE
             replay.see(time.monotonic(), position.lsn, position.lsn, hold, unreplayed=False)
-            return copy._replace(stalled=replay.starved, full=folder.is_full())
+            rereading = self._should_run and self._rereading.goes_on(time.monotonic(), position.lsn, ended=False)
+            return copy._replace(stalled=replay.starved, full=folder.is_full(), rereading=rereading)
         # A server forgets at a restart what it has confirmed.
         known = self._confirmed.lsn if self._confirmed.timeline == position.timeline else 0
         self._confirmed = Position(position.timeline, received := max(known, seen.received))
@@ -140,6 +142,7 @@ class Instance:
             full=folder.is_full(),
             targeted=seen.targeted,
             drained=replay.drained,
+            rereading=self._rereading.goes_on(time.monotonic(), position.lsn, ended=seen.complete or replay.drained),
         )
 
     def note_past(self) -> None:
@@ -286,6 +289,7 @@ class Instance:
         server, folder = self._server, self._folder
         self._should_run, self._starting_until_s, self._start_error = True, time.monotonic() + START_S, ""
         self.is_resting, self._replay = False, Replay(server.given.standby_timeout)
+        self._rereading = Rereading(server.given.server_timeout)
         try:
             server.stop(0)
             server.settings.prepare()

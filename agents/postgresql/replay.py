@@ -89,3 +89,21 @@ class Replay:
         elif self._waiting is None or self._waiting[1:] != (replayed, unreplayed):
             self._waiting = now_s, replayed, unreplayed
         self.starved = hold is Hold.NO_WAL and self._waiting is not None and now_s >= self._waiting[0] + STALL_S
+
+
+class Rereading:
+    """Follows a restarted server to the end of the WAL on its disk. Until then, its position is only a lower bound.
+
+    A server that takes no connections never shows that end. So a position that stands for `patience_s` counts, too.
+    """
+
+    def __init__(self, patience_s: float) -> None:
+        self._patience_s = patience_s
+        self._ended = False
+        self._moved: tuple[int, float] | None = None
+
+    def goes_on(self, now_s: float, replayed: int, *, ended: bool) -> bool:
+        self._ended |= ended
+        if self._moved is None or self._moved[0] != replayed:
+            self._moved = replayed, now_s
+        return not self._ended and now_s < self._moved[1] + self._patience_s

@@ -137,7 +137,7 @@ class Report(NamedTuple):
     cluster. `ballot`: it is being promoted, and asks the others for a `vote`. `logical`: the logical slots that it
     offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs. `replaying`: it
     works on WAL that it has received, and can pass that on only afterwards. `database`: the identifier of its data;
-    None from an earlier version.
+    None from an earlier version. `unready`: it cannot vote yet, so nobody should begin an election that needs it.
     """
 
     record: Record | None = None
@@ -155,6 +155,7 @@ class Report(NamedTuple):
     pulse: str = ""
     replaying: bool = False
     database: str | None = None
+    unready: bool = False
 
 
 class Copy(NamedTuple):
@@ -166,7 +167,7 @@ class Copy(NamedTuple):
     `lagging`: that has lasted. `spoilt`: a restart has not helped it. `full`: its disk has no room for a new timeline.
     `targeted`: a recovery target is in force. `unwanted`: it is to be replaced by a new copy. `drained`: it has
     replayed all WAL on its disk. `forgetful`: it may have lost something that it had confirmed. `surplus`: see
-    `rules.is_superseded`.
+    `rules.is_superseded`. `rereading`: it has restarted, and its disk may have WAL beyond `received`.
     """
 
     database: str = ""
@@ -187,6 +188,7 @@ class Copy(NamedTuple):
     drained: bool = False
     forgetful: bool = False
     surplus: Surplus = Surplus.UNACKNOWLEDGED
+    rereading: bool = False
 
 
 def text_of(value: Notes | Report) -> str:
@@ -226,7 +228,7 @@ def parse_report(text: str) -> Report | None:
         claims, unfit, rogue = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
         report = Report(*_known(each), each["informed"], each["running"], each["broken"], source, claims, unfit, rogue)
         vote = _vote(each["vote"]) if each.get("vote") else None
-        report = report._replace(database=each.get("database"))
+        report = report._replace(database=each.get("database"), unready=bool(each.get("unready")))
         report = report._replace(pulse=str(each.get("pulse", "")), replaying=bool(each.get("replaying")))
         return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
     except (KeyError, TypeError, ValueError):

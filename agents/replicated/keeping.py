@@ -39,7 +39,7 @@ EAGER_S: Final = 2.0
 ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
-UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED)
+UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED, Condition.RECOVERING)
 NOT_YET_WRITABLE: Final = "the promotion has not ended"
 """Value of `record.HELD` while a promotion waits."""
 SLOW_PROMOTION_S: Final = 1.0
@@ -129,6 +129,7 @@ class Keeping(ABC):
             ballot=self._own_ballot,
             claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
             unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
+            unready=rules.is_unready(condition, view.reports),
         )
 
     def _notice(self, *situation: object) -> None:

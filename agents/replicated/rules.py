@@ -99,7 +99,7 @@ class Knowledge(NamedTuple):
     `informed`: there is no later record. `agreed`: the CIB has it, and its writer has seen the write succeed.
     `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair. `outranked`: the
     database has to go on from another copy. `replaceable`: another copy is fit for a promotion. `voters`: the other
-    nodes that run a sound copy.
+    nodes that run a sound copy, and can answer a ballot.
     """
 
     record: Record | None
@@ -167,7 +167,7 @@ def know(
         broken=frozenset(node for node, report in reports.items() if report.broken),
         outranked=not leader.source and any(each.claims for each in others.values()),
         replaceable=any(node in record.entitled and not (each.broken or each.unfit) for node, each in others.items()),
-        voters=frozenset(node for node, each in others.items() if not each.broken),
+        voters=frozenset(node for node, each in others.items() if not (each.broken or each.unready)),
     )
 
 
@@ -197,10 +197,11 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
     shared = copy.received
     if copy.position.timeline > known.floor.timeline and copy.began is not None:
         shared = copy.began  # A recovery to an earlier point in time begins a higher timeline, too.
-    if copy.position.timeline < known.floor.timeline or shared < known.floor.lsn:
+    if 0 < copy.position.lsn <= past.stuck:
         return Condition.OLD
-    if copy.position < past.end or 0 < copy.position.lsn <= past.stuck:
-        return Condition.OLD
+    if copy.position.timeline < known.floor.timeline or shared < known.floor.lsn or copy.position < past.end:
+        # A primary must stop counting on it at once. Streaming would soon hide that its data were set back.
+        return Condition.RECOVERING if copy.rereading and not known.source else Condition.OLD
     if not known.informed:
         return Condition.UNINFORMED
     if known.outranked:
@@ -215,6 +216,11 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
 def is_covered(record: Record, nodes: Collection[str]) -> bool:
     """Return whether one of these copies is certain to have every acknowledged write."""
     return record.primary in nodes or sum(node in nodes for node in record.standbys) > record.slack
+
+
+def is_unready(found: Condition, reports: Mapping[str, Report]) -> bool:
+    """Return whether an election would wait for this copy's recovery. One that has begun may restart its voters."""
+    return found is Condition.RECOVERING and not any(each.ballot for each in reports.values())
 
 
 def ballot_for(me: str, known: Knowledge, notes: Notes, copy: Copy, reports: Mapping[str, Report]) -> str:

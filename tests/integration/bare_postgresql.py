@@ -134,7 +134,8 @@ class Node:
 
     def promote(self) -> None:
         self.group.until(lambda: self.attributes.get("master-db", "").isdecimal())
-        assert self.ask("promote") == ""
+        refusal = self.ask("promote")
+        assert not refusal, f"{refusal}; {[node.condition for node in self.group]}"
 
     def stop(self, limit_s: float = LIMIT_S) -> None:
         if self.keeper is not None:

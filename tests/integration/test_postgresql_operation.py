@@ -346,6 +346,25 @@ def test_commits_wait_for_any_one_standby_and_the_other_fetches_them_at_its_prom
 
 
 @pytest.mark.extended
+def test_a_voter_that_starts_slowly_is_not_old_and_the_promotion_is_offered_when_it_can_vote():
+    with group_of(3, synchronous_standbys="1") as group:
+        n1, n2, n3 = group
+        group.begin()
+        group.until(lambda: group.record.slack)
+        group.until(lambda: group.write() or n3.server.folder.notes.floor > n3.server.folder.recovered())
+        n1.crash()
+        n3.crash()
+        # The recovery asks the archive before it takes connections.
+        n3.configure("restore_command = 'until test -e ../go; do sleep 0.1; done; false'")
+        n3.start()
+        group.until(lambda: seen(n3).lsn)
+        assert (n3.condition, n2.condition, n2.attributes["master-db"]) == ("recovering", "unconfirmed", "-INFINITY")
+        n3.shell("touch go")
+        n2.promote()
+        assert group.has_all(n2)
+
+
+@pytest.mark.extended
 @pytest.mark.needs(f"{NEWEST}/postgres")
 def test_a_logical_slot_with_failover_survives_a_switch_and_a_crash_and_another_is_named():
     changes = "SELECT data FROM pg_logical_slot_get_changes('feed', NULL, NULL)"

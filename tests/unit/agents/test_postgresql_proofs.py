@@ -171,3 +171,44 @@ def test_notes_and_reports_of_the_first_version_are_read():
     source = '{"position":[2,900],"forks":[],"oldest":0,"slots":["n2"],"checkpointed":true}'
     old = f'{{{known},"informed":true,"running":true,"broken":false,"source":{source}}}'
     assert facts.parse_report(old) == Report(PAIR, END, True, True, False, Source(END, (), 0, ("n2",), True))
+
+
+def test_a_restarted_copy_is_not_old_before_it_has_replayed_its_disk_unless_a_primary_counts_on_it():
+    later, restarted = Position(2, 901), COPY._replace(rereading=True)
+    for known, own in ((IDLE._replace(floor=later), notes()), (IDLE, notes(end=later))):
+        assert rules.condition("n2", known, own, restarted) is Condition.RECOVERING
+        assert rules.promote("n2", known, own, restarted, Mode.SYNC, chosen=False, now_s=0) == ()
+        assert rules.condition("n2", known, own, COPY) is Condition.OLD
+        served = known._replace(source=SOURCE._replace(position=later, forks=()))
+        assert rules.condition("n2", served, own, restarted) is Condition.OLD
+    assert rules.condition("n2", IDLE, notes(stuck=END.lsn), restarted) is Condition.OLD
+
+
+def test_the_rereading_ends_for_good_at_the_end_of_the_wal_and_for_now_at_a_standstill():
+    run = replay.Rereading(10)
+    looks = (
+        (0, 5, False),
+        (9, 6, False),
+        (18, 6, False),
+        (19, 6, False),
+        (20, 7, False),
+        (21, 8, True),
+        (22, 9, False),
+    )
+    assert [now_s for now_s, lsn, ended in looks if run.goes_on(now_s, lsn, ended=ended)] == [0, 9, 18, 20]
+
+
+@pytest.mark.parametrize(
+    ("voter", "ballot", "candidate"),
+    [
+        (Condition.RECOVERING, "", Condition.UNCONFIRMED),
+        (Condition.RECOVERING, "begun", Condition.ENTITLED),
+        (Condition.UNCONFIRMED, "", Condition.ENTITLED),
+    ],
+)
+def test_an_election_does_not_begin_with_a_recovering_voter_but_outlasts_its_restart(voter, ballot, candidate):
+    record = PAIR._replace(standbys=("n2", "n3"), slack=1)
+    own, reports = notes()._replace(record=record), {"n2": Report(record, running=True, ballot=ballot)}
+    sent = Report(record, running=True, unready=rules.is_unready(voter, reports))
+    reports["n3"] = facts.parse_report(facts.text_of(sent))
+    assert rules.condition("n2", rules.know("n2", record, own, reports, 3), own, COPY) is candidate
