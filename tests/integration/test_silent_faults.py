@@ -56,20 +56,21 @@ def test_health_tells_before_the_power_cut(sites, workload, fault):
     spare = hosts.other(active)
     broken = [{"active": active, "spare": spare}[each] for each in fault.where]
     witness = hosts.other(broken[0])
+    says = fault.says.replace("<active>", active)
     if fault.harm is Harm.OUTAGE:
         site.wait_asked_by(spare)
 
     for node in broken:
         hosts.sh(node, fault.how)
     began = time.monotonic()
-    assert site.soon(lambda: site.reported(witness, fault.says)), f"only found: {site.problems(witness)}"
-    sys.stdout.write(f"reported after {time.monotonic() - began:.0f} s: {site.reported(witness, fault.says)}\n")
+    assert site.soon(lambda: site.reported(witness, says)), f"only found: {site.problems(witness)}"
+    sys.stdout.write(f"reported after {time.monotonic() - began:.0f} s: {site.reported(witness, says)}\n")
     if fault.harm is Harm.OUTAGE:
         assert not site.serves()
     else:
         assert site.soon(site.serves)
     if fault.harm is not Harm.CRASH:
-        assert site.reported(witness, fault.says), "the finding has ended before the repair"
+        assert site.reported(witness, says), "the finding has ended before the repair"
 
     site.cut_power(active)
     if fault.harm is Harm.NO_FAILOVER:
@@ -79,6 +80,8 @@ def test_health_tells_before_the_power_cut(sites, workload, fault):
 
     if spare in broken:
         hosts.sh(spare, fault.repair)
+    if fault.needs_confirmation:
+        hosts.sh(spare, f"crm -F node clearstate {active}")
     # A fencing that had to wait for the repair would switch the node off again.
     assert site.soon(lambda: not any(each.startswith("node-lost") for each in site.problems(spare)))
     hosts.boot(active)

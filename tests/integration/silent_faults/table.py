@@ -33,9 +33,11 @@ class Fault:
     where: tuple[str, ...]
     harm: Harm
     says: str
-    """A pattern for the finding, so that an unrelated one does not count."""
+    """A pattern for the finding, so that an unrelated one does not count. `<active>` stands for that node's name."""
     how: str
     repair: str = ""
+    needs_confirmation: bool = False
+    """The repair cannot be proven while the node is off, so a person has to confirm its fencing."""
 
 
 ACTIVE, SPARE, BOTH = ("active",), ("spare",), ("active", "spare")
@@ -220,6 +222,14 @@ TABLE = {
     workloads.FENCING: (
         Fault("switch-unreachable", SPARE, NO_FAILOVER, "fenc", *firewall("tcp sport 6230")),
         Fault("agent-gone", SPARE, NO_FAILOVER, "fenc", *gone("/usr/sbin/fence_rack")),
-        Fault("outlets-rewired", BOTH, RISK, "fence-device-wrong", "touch /etc/rewired", "rm /etc/rewired"),
+        Fault(
+            "outlets-rewired",
+            BOTH,
+            NO_FAILOVER,
+            "fence-device-wrong.*cannot fence <active>",
+            "touch /etc/rewired",
+            "rm /etc/rewired",
+            needs_confirmation=True,
+        ),
     ),
 }
