@@ -45,6 +45,8 @@ ROOMY, MAX_ROOMY_BYTES = 0.2, 20 << 30
 """The bin leaves this part free. A large disk is not short of room just because it is well used."""
 TIGHT, MAX_TIGHT_BYTES = 0.05, 10 << 30
 """A mass deletion stays while this part is free. So does each deletion that may still become part of one."""
+MAX_INODES: Final = 5_000_000
+"""Both parts also apply to the inodes, of which at most so many are counted."""
 RESERVE, MAX_RESERVE_BYTES = 0.02, 256 << 20
 """A transfer leaves this part free for the node's other work."""
 MASS_WINDOW_S: Final = 600
@@ -376,7 +378,7 @@ def _shrink(given: list[Batch], excess: float, free_inodes: float, *, gently: bo
     """Remove batches until `excess` bytes, and this part of the inodes, are free. `gently`: file by file."""
     for batch in given:
         counts = os.statvfs(batch.shelf)
-        if counts.f_favail >= counts.f_files * free_inodes:
+        if counts.f_favail >= min(counts.f_files, MAX_INODES) * free_inodes:
             if excess <= 0:
                 return
             for path, found in _sizes(batch.path):

@@ -135,6 +135,17 @@ def test_the_bin_gives_way_only_if_both_the_free_share_and_the_free_bytes_are_fe
         assert (clear.__name__ in disk.names(*BIN)) == stays
 
 
+def test_the_bin_of_a_large_disk_yields_inodes_only_if_few_are_left(disk, monkeypatch):
+    monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_files=200_000_000, f_favail=disk.inodes))
+    disk.put("mass", DELETED, NOON)
+    disk.at(NOON).hold(MassDeletion(str(disk.root), NOON, NOON, 20))
+    disk.put("replaced", REPLACED, NOON + HOUR)
+    for inodes, left in ((8_000_000, ["mass", "replaced"]), (900_000, ["mass"]), (200_000, [])):
+        disk.inodes = inodes
+        shelves.tidy(disk.shelf, now_s=NOON + 2 * HOUR)
+        assert disk.names(*BIN) == left
+
+
 def test_a_transfer_that_can_never_fit_does_not_empty_the_bin(disk):
     disk.put("precious", DELETED, NOON * 2, bytes(10 * BLOCK))
     disk.other = 80 * BLOCK
