@@ -1,3 +1,3 @@
 """Vigil: a Pacemaker-style cluster resource manager."""
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
