@@ -71,6 +71,7 @@ class OcfConvention:
             argv = traced
             # The shell functions of the agents would otherwise write a second trace.
             environment.pop("OCF_RESKEY_trace_ra")
+            environment.update(trace.variables(operation))
         return Command(argv, environment)
 
     def _missing_functions(self) -> Path | None:

@@ -2,7 +2,8 @@
 
 An operation with the parameter `trace_ra` (true) is traced. An agent that is a shell script then runs in `bash -x`. The
 trace is written to `trace_dir`/TYPE/RESOURCE.ACTION.TIME. The default of `trace_dir` is RUN_DIR/trace_ra. The agent's
-own output and exit code do not change. Agents in other languages run as usual.
+own output and exit code do not change. An agent of `agents.sdk` begins as a shell script, and continues the same file
+(`agents.sdk.tracing`). Agents in other languages run as usual.
 """
 
 from __future__ import annotations
@@ -41,6 +42,11 @@ def traced(argv: tuple[str, ...], operation: Operation, paths: AgentPaths) -> tu
     except OSError:
         return argv
     return (_BASH, "-c", _RUN, "trace", str(file), *argv)
+
+
+def variables(operation: Operation) -> dict[str, str]:
+    """Return what `agents.sdk` needs to continue a trace: the descriptor, and the parameters that it must hide."""
+    return {"VIGIL_TRACE": " ".join(("9", *sorted(operation.secret)))}
 
 
 def _file(operation: Operation, paths: AgentPaths) -> Path:

@@ -16,9 +16,12 @@ from typing import ClassVar, Final
 
 from agents.sdk.errors import AgentFailure, NotInstalled
 from agents.sdk.parameters import Parameter
+from agents.sdk.score import Score
 from agents.sdk.state import Notification, State
 
 PROMOTION_TOOL: Final = "crm_master"
+SCORE_SHARE: Final = 0.25
+"""Part of the timeout for which a monitor or a stop waits until the cluster has taken a score."""
 ACTIONS: Final = {
     "start": "start",
     "stop": "stop",
@@ -52,6 +55,9 @@ class Agent:
         """The OCF action of this run. `validate` and `monitor` are also called as parts of other actions."""
         self.begun: list[tuple[str, subprocess.Popen[bytes], str]] = []
         """Processes that this run has started in the background, with the files of their output."""
+        self.daemon_stopped = False
+        """True if this run has called `Daemon.stop`."""
+        self.kept_score = Score(Agent.file(self, "promotion-score"), self._send_score)
 
     # --- methods for the author to write -----------------------------------------------------------------------------
 
@@ -114,9 +120,18 @@ class Agent:
         return ended.stdout
 
     def promotion_score(self, score: int | None) -> None:
-        """Set this instance's score for promotion. None: it cannot be promoted."""
-        words = ("-D",) if score is None else ("-v", str(score))
-        self.run(cluster_tool(PROMOTION_TOOL), "-l", "reboot", *words)
+        """Set this instance's score for promotion. None: it cannot be promoted. Each monitor renews it."""
+        self.kept_score.set(score)
+
+    def _send_score(self, score: int | None) -> None:
+        command = (cluster_tool(PROMOTION_TOOL), "-l", "reboot", *(("-D",) if score is None else ("-v", score)))
+        if self.ocf_action not in ("monitor", "status", "stop"):
+            self.run(*command)
+            return
+        try:
+            self.run(*command, timeout_s=self.timeout_s * SCORE_SHARE or None)
+        except AgentFailure as failure:  # A busy cluster is no reason to restart the service, or to fence the node.
+            self.log(f"the promotion score was not changed: {failure}", "WARNING")
 
     def notification(self) -> Notification:
         """Return the details of a notification."""

@@ -12,6 +12,9 @@ Theory of operation. `perform` runs one action and returns the exit code:
 
 An `AgentFailure` from these methods determines the exit code. Any other exception gives 1, with the line where it
 happened. So every failure has a reason.
+
+Inside another action, an exception of `monitor` means "failed": a stop goes on, and a start keeps waiting. If `monitor`
+still raises after the author's `stop`, only `Daemon` can confirm that the service has ended. Otherwise the stop fails.
 """
 
 from __future__ import annotations
@@ -25,10 +28,13 @@ from typing import Final
 from agents.sdk.agent import ACTIONS, Agent
 from agents.sdk.daemon import TERM_SHARE, living
 from agents.sdk.errors import AgentFailure, Misconfigured, NotInstalled, say_reason
+from agents.sdk.source import is_shipped, reason_of
 from agents.sdk.state import State
 
 OK: Final = 0
 UNIMPLEMENTED: Final = 3
+TRACE: Final = "VIGIL_TRACE"
+"""Variable from `agents.trace`: the descriptor of the trace, and the names of secret parameters."""
 LOOK_S: Final = 0.1
 SHARE: Final = 0.9
 """Part of an action's timeout that a service may take to reach its state. The rest is for reporting a failure."""
@@ -46,14 +52,20 @@ def perform(kind: type[Agent], action: str) -> int:
     if action not in known:
         sys.stderr.write(f"usage: {kind.__name__} {'|'.join(sorted(known))}|meta-data\n")
         return UNIMPLEMENTED
+    trace, wanted = None, os.environ.pop(TRACE, "").split()
+    if wanted and os.environ.pop("BASH_XTRACEFD", "") == wanted[0]:  # Otherwise the file could not be opened.
+        from agents.sdk.tracing import Trace
+
+        trace = Trace(int(wanted[0]), kind, wanted[1:])
+        trace.begin(action)
     try:
-        return _Performance(kind()).perform(action, methods.get(action, action))
-    except AgentFailure as failure:
-        say_reason(str(failure))
-        return failure.code
+        code, reason = _Performance(kind()).perform(action, methods.get(action, action)), ""
     except Exception as error:
-        say_reason(f"{type(error).__name__}: {error}{_place(error)}")
-        return AgentFailure.code
+        code, reason = error.code if isinstance(error, AgentFailure) else AgentFailure.code, reason_of(error)
+        say_reason(reason)
+    if trace is not None:
+        trace.end(code, reason)
+    return code
 
 
 class _Performance:
@@ -75,36 +87,41 @@ class _Performance:
                 if living(agent):  # What `validate` checks has changed since the start.
                     with suppress(Misconfigured):
                         agent.stop()
-                return self._end_processes()
+                return self._finish_stop()
             raise
         except NotInstalled:
             if action not in ("stop", "monitor", "status"):
                 raise
-            if agent.monitor() is State.STOPPED:
+            if self._look()[0] is State.STOPPED:
                 if action == "stop":
-                    return self._end_processes()
+                    return self._finish_stop()
                 self._refuse_leftovers()
                 raise
-        match action:
-            case "validate-all":
-                return OK
-            case "monitor" | "status":
-                return self._monitor()
-            case "start":
-                return self._start()
-            case "stop":
-                return self._stop()
-            case "promote":
-                return self._reach("promote", State.PROMOTED)
-            case "demote":
-                return self._reach("demote", State.RUNNING)
-        getattr(agent, method)()
+        except Exception as error:
+            if action != "stop":
+                raise
+            agent.log(f"the stop goes on although validate has failed: {reason_of(error)}", "WARNING")
+        return self._act(action, method)
+
+    def _act(self, action: str, method: str) -> int:
+        if action in ("monitor", "status"):
+            return self._monitor()
+        if action == "start":
+            return self._start()
+        if action == "stop":
+            return self._stop()
+        if action in ("promote", "demote"):
+            return self._reach(action, State.PROMOTED if action == "promote" else State.RUNNING)
+        if action != "validate-all":
+            getattr(self._agent, method)()
         return OK
 
     def _monitor(self) -> int:
         state = self._agent.monitor()
         if state is State.STOPPED:
             self._refuse_leftovers()
+        elif state in (State.RUNNING, State.DEGRADED, State.PROMOTED, State.DEGRADED_PROMOTED):
+            self._agent.kept_score.renew()
         return int(state)
 
     def _refuse_leftovers(self) -> None:
@@ -114,19 +131,35 @@ class _Performance:
 
     def _stop(self) -> int:
         """Stop the service, and end the processes that the author's monitor does not see."""
-        if self._look()[0] is not State.STOPPED:
-            self._agent.stop()
-            self._await("stop", State.STOPPED)
-        elif living(self._agent):
-            try:
-                self._agent.stop()
-            except Exception as error:  # The author's stop may ask the service, which does not answer.
-                self._agent.log(f"stop has failed, so the processes are ended: {error}", "WARNING")
-        return self._end_processes()
+        agent, state = self._agent, self._look()[0]
+        if state is State.STOPPED and not living(agent):
+            return self._finish_stop()
+        try:
+            agent.stop()
+        except Exception as error:  # The author's stop may ask the service, which does not answer.
+            silent = state is State.FAILED and self._is_oversight(error) and living(agent)
+            if state is not State.STOPPED and not silent:
+                raise
+            agent.log(f"stop has failed, so the processes are ended: {reason_of(error)}", "WARNING")
+            self._end_processes()
+            confirmed = False
+        else:
+            confirmed = agent.daemon_stopped
+        if state is not State.STOPPED:
+            self._await("stop", State.STOPPED, confirmed=confirmed)
+        return self._finish_stop()
 
-    def _end_processes(self) -> int:
+    def _is_oversight(self, error: Exception | None) -> bool:
+        """Return whether an exception is one that the author has not thought of, and so no judgement of the service."""
+        return error is not None and not isinstance(error, AgentFailure) and not is_shipped(self._agent)
+
+    def _end_processes(self) -> None:
         for each in living(self._agent):
             each.stop(within_s=max(0.0, self._deadline - time.monotonic()) * TERM_SHARE)
+
+    def _finish_stop(self) -> int:
+        self._end_processes()
+        self._agent.kept_score.remove()
         return OK
 
     def _start(self) -> int:
@@ -140,42 +173,37 @@ class _Performance:
 
     def _reach(self, method: str, wanted: State) -> int:
         """Call the author's method unless the state is already reached. Return exit code 0 when it is reached."""
-        if _fits(self._look()[0], wanted):
+        agent, before = self._agent, self._look()[0]
+        if _fits(before, wanted):
             return OK
-        getattr(self._agent, method)()
+        getattr(agent, method)()
+        crashed = method == "demote" and before is State.STOPPED and not agent.begun and not is_shipped(agent)
+        if crashed and self._look()[0] is State.STOPPED:  # Waiting would only delay the recovery.
+            say_reason("the service does not run")
+            return int(State.STOPPED)
         return self._await(method, wanted)
 
-    def _await(self, method: str, wanted: State) -> int:
+    def _await(self, method: str, wanted: State, *, confirmed: bool = False) -> int:
+        """Wait for a state. `confirmed`: `Daemon` has seen it, which is enough if the monitor cannot tell."""
         while True:
-            state, problem = self._look()
-            if _fits(state, wanted):
+            state, error = self._look()
+            if _fits(state, wanted) or (confirmed and self._is_oversight(error)):
                 return OK
             self._agent.check_begun()
             if time.monotonic() >= self._deadline:
-                found = problem or f"it is still {state.name.lower().replace('_', ' ')}"
+                found = reason_of(error) if error else f"it is still {state.name.lower().replace('_', ' ')}"
                 raise AgentFailure(f"{method} was carried out, and after {self._agent.timeout_s:g} s {found}")
             time.sleep(LOOK_S)
 
-    def _look(self) -> tuple[State, str]:
-        """Return the state that `monitor` finds, and the reason if it fails."""
+    def _look(self) -> tuple[State, Exception | None]:
+        """Return the state that `monitor` finds, and its exception if it raises one."""
         try:
-            return self._agent.monitor(), ""
-        except AgentFailure as failure:
-            return State.FAILED, str(failure)
+            return State(self._agent.monitor()), None
+        except Exception as error:
+            return State.FAILED, error
 
 
 def _fits(state: State, wanted: State) -> bool:
     if wanted is State.PROMOTED:
         return state.promoted
     return state.runs if wanted is State.RUNNING else state is wanted
-
-
-def _place(error: Exception) -> str:
-    """Return the place in the author's own code where an exception happened."""
-    trace, found = error.__traceback__, ""
-    while trace is not None:
-        file = trace.tb_frame.f_code.co_filename
-        if "/agents/sdk/" not in file:
-            found = f" ({os.path.basename(file)}, line {trace.tb_lineno})"  # noqa: PTH119
-        trace = trace.tb_next
-    return found

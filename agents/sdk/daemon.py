@@ -7,6 +7,9 @@ no program runs without a file, even if the agent is killed or the disk is full.
 The program has a session of its own. If only its main process dies, the others of the session may go on with their
 work. The service has failed then, and is not stopped: otherwise it would start a second time. The kernel does not
 reuse the id while the session exists.
+
+A stop also ends the sessions that children have opened, as `su` does. Vigil's own agents are the exception, because
+their keepers start servers that must outlive them.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from agents.sdk.errors import AgentFailure, Misconfigured, NotInstalled, NotPermitted
+from agents.sdk.source import is_shipped
 from agents.sdk.state import State
 
 if TYPE_CHECKING:
@@ -29,8 +33,8 @@ if TYPE_CHECKING:
 DEFAULT_NAME: Final = "pid"
 LOOK_S: Final = 0.05
 _NOTE_BYTES: Final = 64
-_SESSION, _STARTED = 3, 19
-"""Indices of the session and the start time in /proc/PID/stat, if the state has index 0."""
+_PARENT, _SESSION, _STARTED = 1, 3, 19
+"""Indices of the parent, the session and the start time in /proc/PID/stat, if the state has index 0."""
 TERM_SHARE: Final = 0.6
 """Part of a stop's timeout after which a process that has not ended is killed."""
 
@@ -136,12 +140,13 @@ class Daemon:
         return True
 
     def stop(self, number: signal.Signals = signal.SIGTERM, *, within_s: float | None = None) -> None:
-        """End the process and everything that it started in its session.
+        """End the process and everything that it has started.
 
         SIGKILL follows after `within_s`, by default after a part of the action's timeout.
         """
         pid = self.pid
         deadline = time.monotonic() + (self._agent.timeout_s * TERM_SHARE if within_s is None else within_s)
+        sessions = set() if is_shipped(self._agent) else _sessions_below(self._left())
         if pid is not None:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
@@ -150,12 +155,35 @@ class Daemon:
                 time.sleep(LOOK_S)
             if self.pid == pid:
                 self._agent.log(f"process {pid} did not end by itself and is killed", "WARNING")
-        while left := self._left():
-            for each in left:
-                with suppress(ProcessLookupError, PermissionError):
-                    os.kill(each, signal.SIGKILL)
+        # A start script ends without passing the signal on. Its workers get their time, too.
+        _send_all(_members(sessions), number, signal.SIGCONT)
+        while _members(sessions) and time.monotonic() < deadline:
+            time.sleep(LOOK_S)
+        while left := self._left() + _members(sessions):
+            _send_all(left, signal.SIGKILL)
             time.sleep(LOOK_S)
         self.path.unlink(missing_ok=True)
+        self._agent.daemon_stopped = True
+
+
+def _sessions_below(pids: Sequence[int]) -> set[str]:
+    """Return the sessions of these processes and of their descendants."""
+    table = dict(_processes())
+    found = table.keys() & pids
+    while more := {pid for pid, fields in table.items() if int(fields[_PARENT]) in found} - found:
+        found |= more
+    return {table[pid][_SESSION] for pid in found}
+
+
+def _members(sessions: set[str]) -> list[int]:
+    return [pid for pid, fields in _processes() if fields[_SESSION] in sessions] if sessions else []
+
+
+def _send_all(pids: Sequence[int], *numbers: signal.Signals) -> None:
+    for pid in pids:
+        with suppress(ProcessLookupError, PermissionError):
+            for number in numbers:
+                os.kill(pid, number)
 
 
 def living(agent: Agent) -> list[Daemon]:

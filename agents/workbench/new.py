@@ -39,6 +39,8 @@ class Wishes:
     program: str = "/bin/sleep 100000"
     promotable: bool = False
     about: str = ""
+    python: str = ""
+    """Interpreter whose libraries the agent uses; "" for Vigil's own."""
 
 
 _ONCE: Final = '<action name="monitor" timeout="20s" interval="10s"/>'
@@ -55,7 +57,12 @@ _SHELL: Final = {
     rm -f "$PIDFILE.promoted"
 """,
     "SCORE": " score 10 &&",
-    "MONITOR": """    [ -e "$PIDFILE.promoted" ] && return $PROMOTED
+    "MONITOR": """    # Each monitor renews the score, because the cluster forgets it when Vigil restarts.
+    if [ -e "$PIDFILE.promoted" ]; then
+        score 1000
+        return $PROMOTED
+    fi
+    score 10
     return $OK
 """,
     "BEFORE_STOP": """    rm -f "$PIDFILE.promoted"
@@ -91,7 +98,7 @@ _PYTHON: Final = {
     "BEFORE_START": """        # It starts as a follower, because another instance may have been promoted since it ended.
         self.file("promoted").unlink(missing_ok=True)
 """,  # noqa: E501
-    "SCORE": "        self.promotion_score(10)  # higher where the data are newer\n",
+    "SCORE": "        self.promotion_score(10)  # higher where the data are newer; each monitor renews it\n",
     "MONITOR": """        if Daemon(self).pid is None:
             return State.STOPPED
         return State.PROMOTED if self.file("promoted").exists() else State.RUNNING
@@ -131,6 +138,7 @@ def render(wishes: Wishes, file: str) -> str:
     text = (TEMPLATES / wishes.language).read_text(encoding="utf-8")
     values = {"NAME": wishes.name, "PROVIDER": wishes.provider, "FILE": file, "SHORT": about, **parts}
     values |= {"PROGRAM": program, "ARGUMENTS": arguments}
+    values["PYTHON"] = f'"--python" "{wishes.python}" ' if wishes.python else ""
     return re.sub(r"@([A-Z_]+)@", lambda found: values[found.group(1)], text)
 
 
@@ -151,6 +159,10 @@ def _check(wishes: Wishes) -> None:
         raise CannotMake(f"an agent's name has letters, digits and _, and begins with a letter; got {wishes.name!r}")
     if not PROVIDER.fullmatch(wishes.provider):
         raise CannotMake(f"a provider's name has letters, digits, '_', '-' and '.'; got {wishes.provider!r}")
+    if wishes.python and wishes.language is not Language.PYTHON:
+        raise CannotMake(f"--python needs the language python; got {wishes.language}")
+    if wishes.python and not re.fullmatch(r"/[\w./+-]+", wishes.python):
+        raise CannotMake(f"--python is the path of an interpreter, such as /usr/bin/python3; got {wishes.python!r}")
     if not wishes.program.startswith("/") or re.search(r"[\"'\\$`<>&\n@]", wishes.program):
         raise CannotMake(
             f"the program is a path and plain arguments, such as /usr/sbin/counterd -f; got {wishes.program!r}"

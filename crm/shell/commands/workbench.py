@@ -45,9 +45,13 @@ def new(
     ] = None,
     provider: Annotated[str, typer.Option(help="The folder it is in, and the second part of its name.")] = "own",
     folder: Annotated[Path, typer.Option(help="Where the provider's folder is.")] = Path(),
+    python: Annotated[
+        str, typer.Option(metavar="PATH", help="The Python whose libraries the agent uses, such as /usr/bin/python3.")
+    ] = "",
 ) -> None:
     """Write a complete agent in shell or Python. Asks for everything that the options leave out."""
     shell = shell_of(context)
+    language = language or (Language.PYTHON if python else None)
     plain, asking = Wishes(name, provider), sys.stdin.isatty()
 
     def answer(given: str | None, question: str, default: str) -> str:
@@ -56,6 +60,7 @@ def new(
     wishes = Wishes(
         name=name,
         provider=provider,
+        python=python,
         program=answer(program, "Which program is the service? (path and arguments)", plain.program),
         about=answer(about, "What is it, in a sentence?", ""),
         language=Language(answer(language, "Written in shell or python?", plain.language)),
