@@ -13,6 +13,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `scan`, `edits` | find these differences fast, and say what has caused them |
 | `witnesses`, `resting` | ask a node whose instance is stopped, and answer |
 | `source`, `spare`, `fetching` | the two ends of a connection |
+| `peers`, `merging` | the spares complete each other when the source has failed |
 | `renames`, `lacks`, `outward` | content with a new name, files that fail, and data behind links |
 | `link`, `rsync`, `rsh`, `holes` | TLS, and rsync and sparse files inside it |
 | `placing`, `shelves` | change the files of a spare, and keep those that nobody else has |

@@ -75,7 +75,7 @@ class Members(Cluster):
         self.set(view, f"{name}-copy", json.dumps(report), private=True)
         self.set(view, self._report, facts.text_of(shared), private=True)
         self.set(view, f"{measurement.PREFIX}{name}", measured, private=True)
-        for each in (*words.WARNINGS, words.SCORE, words.CONDITION):
+        for each in (*words.WARNINGS, words.LOSS, words.SCORE, words.CONDITION):
             self.set(view, each.format(name), words.printable(public.get(each, "")))
 
     def examine(self, scope: Scope, units: Sequence[str], node: str) -> Report | None:
@@ -90,7 +90,11 @@ class Members(Cluster):
         """Tell the others what this node knows, although its instance is stopped."""
         with closing(Ledger(self.home / "ledger")) as ledger:
             notes = ledger.notes()
-        self.tell(self.sight(notes.record), Report(position=notes.position), {})
+        self.tell(
+            self.sight(notes.record),
+            Report(position=notes.position, crashed=notes.leading, end=notes.end if notes.led else None),
+            {},
+        )
 
     def _settings(self) -> Any:
         return json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())

@@ -18,7 +18,7 @@ from typing import Any, Final
 from agents.folders import edits, mounts, rules, scan, tree
 from agents.folders.journal import Journal
 from agents.folders.ledger import Ledger
-from agents.folders.rules import Edit, Evidence, Health, Row
+from agents.folders.rules import Edit, Evidence, Health, Moment, Row
 from agents.folders.scope import Scope, is_within
 from agents.folders.shelves import Deletions, MassDeletion
 from agents.folders.tree import Entry
@@ -31,6 +31,8 @@ SERVED_S: Final = 10.0
 """A source notes so often that it still runs. What was put on a spare before its crash is no work by hand."""
 START_S: Final = 30.0
 """A new source puts a full comparison off for so long, because that would slow the start of the service down."""
+MAX_DELETED: Final = 20_000
+"""A spare remembers so many deletions beyond its position. Another spare may bring the files of older ones back."""
 COARSE_S: Final = 0.02
 """The time of a new file can be so much behind the clock, because the kernel takes it from a coarser one."""
 
@@ -62,6 +64,13 @@ class Copy:
         self.lock, self._noting = threading.RLock(), threading.Lock()
         self.term, self.problem, self.evidence = "", "", Evidence(Health.CHECKING)
         self.edits: dict[str, Edit] = {}
+        self.deleted: dict[str, Moment] = {}
+        """The deletions that this spare has received after the moment up to which it is complete."""
+        self._front: Moment = ()
+        with suppress(OSError):
+            for term, begun in self.notes.terms.items():
+                for tick in self.ledger.newest(term, 1).values():
+                    self.advance((*begun, tick))
         self.covered: frozenset[str] = frozenset()
         self._visitors: dict[str, float] = {}
         """The mounts that the service has not used yet, each with a time just before it appeared."""
@@ -80,6 +89,22 @@ class Copy:
     def health(self) -> Health:
         return self.evidence.health
 
+    @property
+    def front(self) -> Moment:
+        """The moment of the latest change that this spare has. It is empty if the notes cannot tell."""
+        return max(self._front, tuple(self.notes.position)) if self.notes.terms else ()
+
+    def advance(self, front: Moment) -> None:
+        self._front = max(self._front, front)
+
+    def note_deleted(self, moments: Mapping[str, Moment]) -> None:
+        if moments:
+            with self.lock:
+                self.advance(max(moments.values()))
+                both = self.deleted | {name: max(each, self.deleted.get(name, ())) for name, each in moments.items()}
+                complete = self.notes.complete
+                self.deleted = dict([each for each in both.items() if each[1] > complete][-MAX_DELETED:])
+
     def close(self) -> None:
         self._closed.set()
         self._feed.news.set()
@@ -93,7 +118,7 @@ class Copy:
         with self._noting, suppress(OSError):
             before, self.notes = self.notes, self.notes._replace(**values)
             if (tuple(before.position), before.leading) != (tuple(self.notes.position), self.notes.leading):
-                self.notes = self.notes._replace(changed_s=time.time())
+                self.notes = self.notes._replace(changed_s=values.get("changed_s", time.time()))
             if self.notes != self._saved:
                 self.ledger.save(self.notes)
                 self._saved = self.notes
@@ -163,6 +188,7 @@ class Copy:
             self.ledger.write(rows.items())
             for name in rows:
                 self.edits.pop(name, None)
+            self.advance(max((self.notes.moment(row) for row in rows.values() if row), default=()))
             for point in [each for each in self._visitors if any(is_within(name, each) for name in rows)]:
                 self._adopt(point)
 
@@ -192,7 +218,9 @@ class Copy:
             following=False,
             led=True,
             end=None,
+            terms={},
         )
+        self.deleted, self._front = {}, ()
         self.term = secrets.token_hex(6)
 
     def _find_ground(self) -> None:

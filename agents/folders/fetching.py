@@ -48,13 +48,18 @@ class Fetcher:
         self._copy, self._link, self._placer, self._failures = copy, link, placer, failures
         self._check_unused, self._modern, self._since = check_unused, modern, since
         self.wishes: set[str] = set()
+        self.spoilt: set[str] = set()
+        """The names that were written during their transfer."""
         self.cramped: shelves.NoRoom | None = None
         self.flaw = ""
 
-    def fetch(self, entries: Sequence[Entry]) -> None:
-        """Get these entries, which are sorted. Raise OSError for a problem of the connection or of the whole disk."""
+    def fetch(self, entries: Sequence[Entry], may_move: Callable[[str], bool] = bool) -> None:
+        """Get these entries, which are sorted. Raise OSError for a problem of the connection or of the whole disk.
+
+        `may_move` says whether a present file may give up its name. The other end has to agree, too.
+        """
         wanted = [each for each in entries if self._needs_transfer(each)]
-        if pairs := self._pairs(wanted) if self._modern else {}:
+        if pairs := self._pairs(wanted, may_move) if self._modern else {}:
             self._fetch_all(each for each in wanted if each.kind == tree.FOLDER)
             moved = self._move(pairs, {each.name: each for each in wanted})
             wanted = [each for each in wanted if each.kind != tree.FOLDER and each.name not in moved]
@@ -73,7 +78,7 @@ class Fetcher:
         self._failures.forget([entry.name])
         return False
 
-    def _pairs(self, entries: Iterable[Entry]) -> dict[str, str]:
+    def _pairs(self, entries: Iterable[Entry], may_move: Callable[[str], bool]) -> dict[str, str]:
         """Return for new names the present files that may be the same."""
         alike: dict[tuple[int, float], list[str]] = {}
         for each in entries:
@@ -81,7 +86,7 @@ class Fetcher:
                 alike.setdefault((each.size, each.mtime_ns / 1e9), []).append(each.name)
         pairs: dict[str, str] = {}
         for key, names in alike.items():
-            pairs |= renames.pair(names, self._copy.ledger.alike(*key))
+            pairs |= renames.pair(names, filter(may_move, self._copy.ledger.alike(*key)))
         return pairs
 
     def _move(self, pairs: dict[str, str], entries: dict[str, Entry]) -> set[str]:
@@ -158,6 +163,7 @@ class Fetcher:
             else:
                 self.wishes.update(lineage)
         self.wishes |= torn
+        self.spoilt |= spoilt
         if strangers := self._placer.strangers:
             self.flaw = f"lacks {' and '.join(sorted(strangers))}, so some files have a wrong owner"
         elif complaint and not spoilt and not absent:

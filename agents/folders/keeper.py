@@ -11,7 +11,7 @@ import os
 import socket
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -21,12 +21,13 @@ from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
 from agents.folders.copy import Copy
 from agents.folders.link import Certificates
+from agents.folders.peers import Giver, Peer, Taker
 from agents.folders.rules import Evidence, Health, Kind, Report
 from agents.folders.service import Service
-from agents.folders.source import Source
+from agents.folders.source import OPEN_S, Source
 from agents.folders.spare import InUse, Spare
 from agents.folders.witnesses import Witnesses
-from agents.folders.words import Condition
+from agents.folders.words import Condition, Loss
 from agents.measurement import Measurement
 from agents.readable import readable
 from agents.replicated import verdict
@@ -43,6 +44,8 @@ FIRST_CHECK_S: Final = 10.0
 """Time for which a start waits for the check of the files, so that the cluster knows all scores when it chooses."""
 PATIENCE_S: Final = 10.0
 """Time for which a demotion waits for a spare that does not get on, and a promotion for its entitlement."""
+FLOW_S: Final = 1.5
+"""A spare stays with a source that the cluster has lost, while their last round is younger than this."""
 SHELVES_S: Final = 2.0
 HANDOVER_S: Final = 30.0
 """For so long after its source was last seen, a spare asks no stopped node. That would delay a move or a failover."""
@@ -60,6 +63,11 @@ class Keeper:
         self._certificates = Certificates(self._members.key_file, self._me)
         self._source: Source | None = None
         self._spare: Spare | None = None
+        self._giver: Giver | None = None
+        self._taker: Taker | None = None
+        self._lag_s: float | None = None
+        """The age of the oldest change that this spare lacked when it last saw its source."""
+        self._complete_at: float | None = None
         self._end: int | None = None
         """The last tick of the service, after a demotion."""
         self._deposed, self._deaf, self._aside, self._stopped = "", "", "", False
@@ -131,7 +139,7 @@ class Keeper:
         if sending or (sight.record and sight.reports.get(sight.record.primary, Report()).sending and not is_last):
             self._served_s = time.time()
         own = rules.report(copy.notes, copy.evidence if health is copy.health else Evidence(health))
-        own = own._replace(informed=sight.informed, sending=sending)
+        own = own._replace(informed=sight.informed, sending=sending, front=copy.front, complete=copy.notes.complete)
         others = {node: each for node, each in sight.reports.items() if node != self._me}
         return sight._replace(reports={**others, self._me: own})
 
@@ -154,10 +162,12 @@ class Keeper:
         if self._promoted and record and record.primary != self._me:
             self._deposed = f"{record.primary} has become the primary"
         free = not self._promoted and self._me not in sight.chosen
+        self._exchange(sight if free and not sight.chosen else None)
         self._follow(record.primary if record and free and record.primary != self._me else "", sight)
         return self._with_own(sight)
 
     def _lead(self, sight: Sight, record: Record) -> None:
+        self._exchange(None)
         if not self._copy.term:
             self._copy.lead(record.version)
         others = [node for node in sight.view.nodes if node != self._me]
@@ -203,10 +213,55 @@ class Keeper:
             self._spare.close()
             self._spare = None
         if sight and node and sight.reports.get(node, Report()).sending:
-            addresses = [(host, self._given.port) for host in self._members.hosts_of(node)]
+            addresses = self._addresses(node)
             self._spare = self._spare or Spare(self._copy, node, addresses, self._certificates, self._service.user)
             self._spare.addresses = addresses
             self._spare.entitled = sight.record is not None and self._me in sight.record.entitled
+            self._complete_at = self._spare.complete_at or self._complete_at
+            self._lag_s = self._complete_at and time.monotonic() - self._complete_at + CALM_S
+
+    def _addresses(self, node: str) -> tuple[tuple[str, int], ...]:
+        return tuple((host, self._given.port) for host in self._members.hosts_of(node))
+
+    def _exchange(self, sight: Sight | None) -> None:
+        """Give files to the other spares and take theirs, as far as that is needed. None ends both."""
+        reports, record = (sight.reports, sight.record) if sight else ({}, None)
+        givers = {node: rules.givers(node, record, reports) for node in reports}
+        self._give(sight.view.nodes if sight and any(self._me in each for each in givers.values()) else ())
+        states = {node: (tuple(each.front), tuple(each.position)) for node, each in reports.items()}
+        self._take([Peer(node, self._addresses(node), states[node]) for node in givers.get(self._me, ())])
+
+    def _give(self, members: Sequence[str]) -> None:
+        if members and self._giver is None:
+            with suppress(OSError):  # `crm files` may have the port. The next round tries again.
+                self._giver = Giver(self._copy, self._listen(), self._certificates, members)
+        elif self._giver and not members:
+            self._giver.close()
+            self._giver = None
+
+    def _take(self, peers: Sequence[Peer]) -> None:
+        flows = self._spare and self._spare.as_of and time.monotonic() - self._spare.as_of < FLOW_S
+        if peers and not flows:
+            self._follow("")
+            self._taker = self._taker or Taker(self._copy, self._certificates, self._service.user, self._log)
+            self._taker.peers = peers
+        elif self._taker:
+            self._taker.close()
+            self._taker = None
+
+    def _log(self, text: str) -> None:
+        with suppress(OSError):
+            self._given.log(words.printable(f"{self._me} {text}"))
+
+    def _loss(self, sight: Sight) -> Loss | None:
+        """Return what this copy may lack if it replaces the primary now."""
+        if sight.record is None or (former := sight.record.primary) in ("", self._me):
+            return None
+        if (last := sight.reports.get(former)) and (last.sending or not last.crashed):
+            return None
+        # A keeper that has not seen the source knows only the limits of the record.
+        span_s = self._lag_s or (self._given.max_lag + 2 * OPEN_S if self._me in sight.record.standbys else None)
+        return Loss(former, int(time.time()), math.ceil(span_s)) if span_s else None
 
     def _take_over(self, sight: Sight) -> None:
         chosen, digest = self._me in sight.chosen, self._copy.scope.digest
@@ -215,6 +270,15 @@ class Keeper:
         self._resign()
         self._copy.lead(record.version)
         self._given.file("promoted").touch()
+        if loss := self._loss(sight):
+            with suppress(OSError):  # A new keeper reads it there.
+                self._given.file("promoted").write_text(loss.value, encoding="utf-8")
+        self._lag_s = self._complete_at = None
+        copies = (
+            f"{node} {each.health or 'stopped'} at {list(each.front or each.position)}"
+            for node, each in sight.reports.items()
+        )
+        self._log(f"serves, because {'it was chosen' if chosen else 'no present copy is newer'}: {', '.join(copies)}")
         for node in sight.chosen:
             self._members.forget(node, TAKE_OVER.format(self._given.instance))
 
@@ -222,14 +286,9 @@ class Keeper:
 
     def _promote(self, deadline: float) -> None:
         self._await_check(deadline)
-        # The cluster has planned this promotion before the last transfer.
-        patience = time.monotonic() + PATIENCE_S
         with suppress(NotNow):
-            while time.monotonic() < patience and self._condition(sight := self._look()) is not Condition.ENTITLED:
-                if any(each.health == Health.CHECKING for each in self._weighed(sight).values()):
-                    patience = min(time.monotonic() + PATIENCE_S, deadline - PATIENCE_S)
-                self._round()
-                time.sleep(BUSY_S)
+            self._await_files(deadline)
+        self._exchange(None)
         self._follow("")
 
         def attempt() -> None:
@@ -240,6 +299,22 @@ class Keeper:
             self._take_over(sight)
 
         _keep_trying(attempt, deadline)
+
+    def _await_files(self, deadline: float) -> None:
+        """Wait for the last transfer, from the source or from other spares. The cluster has planned before it."""
+        patience = time.monotonic() + PATIENCE_S
+        while time.monotonic() < patience:
+            sight, taking = self._look(), False
+            if not sight.chosen and rules.givers(self._me, sight.record, sight.reports):
+                self._follow("")
+                self._exchange(sight)
+                taking = bool(self._taker and self._taker.gets_on)
+            if not taking and self._condition(sight) is Condition.ENTITLED:
+                return
+            if taking or any(each.health == Health.CHECKING for each in self._weighed(sight).values()):
+                patience = min(time.monotonic() + PATIENCE_S, deadline - PATIENCE_S)
+            self._round()
+            time.sleep(BUSY_S)
 
     def _demote(self, deadline: float) -> None:
         if self._promoted and not self._failure():
@@ -281,6 +356,7 @@ class Keeper:
 
     def _stop(self, _: float) -> None:
         self._stopped = True
+        self._exchange(None)
         self._follow("")
         self._resign()
 
@@ -318,7 +394,8 @@ class Keeper:
             words.ASIDE: self._aside,
             words.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",
             words.LACKING: lacks.listed(spare.lacking) if spare else "",
-            words.TROUBLE: self._trouble(),
+            words.TROUBLE: self._trouble() or _unfetched(self._taker),
+            words.LOSS: self._given.file("promoted").read_text(encoding="utf-8") if self._promoted else "",
             words.RELOAD: self._service.failure,
             words.DIFFERENCES: "" if condition is Condition.ENTITLED else _differences(self._me, sight.record, reports),
         }
@@ -383,6 +460,11 @@ def _following(spare: Spare, condition: Condition) -> Condition:
     if spare.as_of is None or time.monotonic() - spare.as_of > words.FOLLOWS_S:
         return Condition.BEHIND if spare.as_of is None else Condition.LAGGING
     return Condition.PARTIAL if spare.lacking or spare.withheld_roots else condition
+
+
+def _unfetched(taker: Taker | None) -> str:
+    errors = taker.errors.copy() if taker and not taker.gets_on else {}
+    return f"cannot fetch the later files of {lacks.with_causes(errors)}" if errors else ""
 
 
 def _measured(spare: Spare) -> Measurement:

@@ -9,7 +9,7 @@ import json
 import os
 import sqlite3
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -61,8 +61,7 @@ class Ledger:
     def notes(self) -> Notes:
         with self._using() as database:
             found = database.execute("select text from notes").fetchone()
-        given = json.loads(found[0]) if found else {}
-        return Notes(**{name: value for name, value in given.items() if name in Notes._fields})
+        return Notes.of(json.loads(found[0]) if found else {})
 
     def save(self, notes: Notes) -> None:
         with self._using() as database:
@@ -84,6 +83,19 @@ class Ledger:
             if len(page) < PAGE:
                 return
             (last,) = page[-1]
+
+    def unlisted(self, names: Sequence[str]) -> list[str]:
+        """Return those of some names that have no row. This is fast for a page of sorted names."""
+        keys = list(map(os.fsencode, names))
+        with self._using() as database:
+            found = database.execute("select name from files where name between ? and ?", (min(keys), max(keys)))
+            return list(map(os.fsdecode, set(keys).difference(name for (name,) in found)))
+
+    def after(self, term: str, tick: int) -> list[str]:
+        """Return the names that were seen after a tick of a term."""
+        with self._using() as database:
+            found = database.execute("select name from files where term = ? and tick > ?", (term, tick))
+            return [os.fsdecode(name) for (name,) in found]
 
     def count(self) -> int:
         with self._using() as database:

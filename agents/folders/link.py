@@ -12,8 +12,8 @@ import struct
 import subprocess
 import sys
 import threading
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -28,6 +28,8 @@ DEAD_S: Final = 20
 SILENT_S: Final = 3600.0
 """Time for which the other process may work on its disk without a word."""
 MAX_MESSAGE_BYTES: Final = 1 << 30
+MAX_CONNECTIONS: Final = 64
+RETRY_S: Final = 0.05
 BROKEN: Final = (OSError, ValueError, KeyError, TypeError)
 """What a lost connection or a malformed message raises."""
 _BLOCK: Final = 1 << 17
@@ -184,6 +186,72 @@ class Link:
         frame = bytes(self._received[_LENGTH.size : end])
         del self._received[:end]
         return frame
+
+
+class Server:
+    """Calls `serve` for each connection, in a thread of its own."""
+
+    def __init__(self, listener: socket.socket, certificates: Certificates, serve: Callable[[Link], None]) -> None:
+        self._listener, self._certificates, self._serve = listener, certificates, serve
+        self._serving: dict[Link, threading.Thread] = {}
+        self._closed = threading.Event()
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
+
+    def close(self) -> None:
+        self._closed.set()
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._acceptor.join()
+        self._listener.close()
+        for link, thread in self._serving.copy().items():
+            link.cut()
+            thread.join()
+
+    def _accept(self) -> None:
+        while not self._closed.is_set():
+            try:
+                with self._listener.accept()[0] as plain:
+                    if len(self._serving) < MAX_CONNECTIONS:
+                        link = Link(plain, self._certificates.context(server=True))
+                        self._serving[link] = thread = threading.Thread(target=self._run, args=(link,), daemon=True)
+                        thread.start()
+            except OSError:
+                self._closed.wait(RETRY_S)
+
+    def _run(self, link: Link) -> None:
+        with closing(link), suppress(*BROKEN):
+            self._serve(link)
+        del self._serving[link]
+
+
+class Caller:
+    """Makes the connections of one thread, so that another thread can end them."""
+
+    def __init__(self, certificates: Certificates) -> None:
+        self.ended = threading.Event()
+        self._certificates = certificates
+        self._link: Link | None = None
+
+    @contextmanager
+    def call(self, node: str, host: str, port: int) -> Iterator[Link]:
+        context = self._certificates.context(server=False)
+        family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+        with closing(Link(socket.socket(family), context)) as link:
+            self._link = link
+            try:
+                link.dial(address)
+            except OSError as error:
+                raise OSError(f"no connection to TCP port {port} of {node}: {error.strerror or error}") from None
+            link.identify([node])
+            yield link
+
+    def end(self, thread: threading.Thread) -> None:
+        """Return when the thread has ended. It has to watch `ended`."""
+        self.ended.set()
+        while thread.is_alive():
+            if self._link is not None:
+                self._link.cut()
+            thread.join(RETRY_S)
 
 
 def _framed(content: bytes) -> bytes:

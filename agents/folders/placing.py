@@ -30,10 +30,22 @@ MAX_GROWN_BYTES: Final = 1 << 20
 
 
 class Placer:
-    """Works for one round of a source with this term and this history. `failed`: files that have failed before."""
+    """Works for one round of a source with this term and this history. `failed`: files that have failed before.
 
-    def __init__(self, copy: Copy, term: str, history: Mapping[str, int], failed: Collection[str] = ()) -> None:
+    `seen`: the rows of another spare from which the files come. They keep its terms and ticks.
+    """
+
+    def __init__(
+        self,
+        copy: Copy,
+        term: str,
+        history: Mapping[str, int],
+        failed: Collection[str] = (),
+        *,
+        seen: Mapping[str, Row] | None = None,
+    ) -> None:
         self._copy, self._term, self._history, self._failed = copy, term, history, failed
+        self._seen = seen or {}
         self.shelves = Shelves(copy.scope, copy.home)
         self.strangers: set[str] = set()
 
@@ -54,7 +66,7 @@ class Placer:
                     if placed := self._place(entry, staged):
                         # Without an origin, each full comparison tries the owner again.
                         origin = "" if lacking[entry.owner, entry.group] else entry.version
-                        rows[entry.name] = row_for(placed, self._term, tick, origin)
+                        rows[entry.name] = self._row(placed, tick, origin)
                 except tree.ABSENT:
                     continue
                 except OSError as error:
@@ -76,7 +88,7 @@ class Placer:
                     with self._changing(old) as former, self._changing(entry.name) as path:
                         os.rename(former, path)
                         if found := tree.entry_at(path, entry.name):
-                            placed[entry.name] = row_for(found, self._term, tick, entry.version)
+                            placed[entry.name] = self._row(found, tick, entry.version)
                 except OSError:
                     if tree.look(old):
                         placed[old] = row
@@ -107,6 +119,10 @@ class Placer:
                 if mass and self.shelves.hold(mass):
                     copy.mass_deletions.append(mass)
         return causes
+
+    def _row(self, entry: Entry, tick: int, origin: str) -> Row:
+        seen = self._seen.get(entry.name)
+        return row_for(entry, seen.term, seen.tick, origin) if seen else row_for(entry, self._term, tick, origin)
 
     def _movable(self, old: str, entry: Entry) -> Row | None:
         found, row = tree.look(old), self._copy.ledger.row(old)

@@ -13,6 +13,9 @@ takes part in this.
 While no source runs, each copy also weighs what the other present ones have. It does not serve if it lacks changes of
 the last source, or the work of a service that somebody has run by hand since then. If each lacks something, all wait.
 Clocks only decide whether such work is later than the cluster's own.
+
+Nor does a spare serve while another present one has got further. It fetches what that one has (`peers`), which ends the
+difference. If it cannot, the other one serves, whatever the constraints prefer.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from agents.folders.words import Condition
 from agents.replicated.record import Record
@@ -39,6 +42,9 @@ WRITEBACK_S: Final = 300.0
 """Linux begins to write changed content to the disk after 30 s. A busy disk needs longer."""
 SLACK_S: Final = 2.0
 """The times of files are coarser than the clock, and a change is noted a moment after it was made."""
+
+Moment = tuple[int, ...]
+"""A place in the changes of all sources, in the form of a position. Later ones are greater."""
 
 
 class Row(NamedTuple):
@@ -60,6 +66,7 @@ class Notes(NamedTuple):
     changed files since the last entry in the ledger. `following`: the keeper may have. `led`: the last term was this
     node's own. `changed_s`: when the position or the role has last changed. `mounts`: those that the service has used.
     `served_s`: a time at which it was still the source. `end`: the last tick of the service, after a demotion.
+    `terms`: those that this spare has followed from its position on, each with the first three parts of a position.
     """
 
     record: str = ""
@@ -73,6 +80,21 @@ class Notes(NamedTuple):
     changed_s: float = 0
     served_s: float = 0
     end: int | None = None
+    terms: Mapping[str, Sequence[int]] = {}
+
+    @classmethod
+    def of(cls, given: Mapping[str, Any]) -> Notes:
+        """Return notes without the fields of later versions."""
+        return cls(**{name: value for name, value in given.items() if name in cls._fields})
+
+    def moment(self, row: Row) -> Moment:
+        return (*self.terms[row.term], row.tick) if row.term in self.terms else ()
+
+    @property
+    def complete(self) -> Moment:
+        """The moment up to which a spare has every change. Its position leaves out files that cannot be copied."""
+        begun = tuple(self.position[:3])
+        return (*begun, self.history[self.term] if tuple(self.terms.get(self.term, ())) == begun else -1)
 
     @property
     def was_source(self) -> bool:
@@ -190,6 +212,9 @@ class Report(NamedTuple):
     """The last tick of its service. Later changes are not the service's."""
     digest: str = ""
     """It is equal for equal work, as when one package was installed on both nodes."""
+    front: Sequence[int] = ()
+    """The moment of the latest change that a running spare has. Version 0.4.0 names none, and gives no files."""
+    complete: Sequence[int] = ()
 
     @property
     def runs(self) -> bool:
@@ -230,6 +255,12 @@ def unflushed_since(notes: Notes, booted_s: float) -> float:
 
 def extended(history: Mapping[str, int], term: str, tick: int) -> dict[str, int]:
     return dict(list({**history, term: tick}.items())[-MAX_TERMS:])
+
+
+def with_term(notes: Notes, term: str, begun: Sequence[int]) -> dict[str, Sequence[int]]:
+    """Return the `terms` of a spare that begins to follow this one."""
+    kept = [each for each in notes.terms.items() if tuple(notes.position[:3]) <= tuple(each[1]) < tuple(begun)]
+    return dict([*kept, (term, begun)][-MAX_TERMS:])
 
 
 def judge(notes: Notes, disk: Disk, has_started: Callable[[float, float], bool]) -> Evidence:
@@ -363,13 +394,46 @@ def rivals(me: str, record: Record, reports: Mapping[str, Report]) -> list[str]:
         if node == record.primary:
             return _has_more(other, own)
         if me != record.primary:
-            return False
+            return not _has_ended_with(reports.get(record.primary), own) and _is_further(
+                other, own, node in record.standbys
+            )
         # For one lost file, the service does not wait for a copy that cannot take over.
         takes_over = other.runs and node in record.standbys
         is_better = other.health in _WHOLE and _reaches_floor(other, own) and (takes_over or own.lost > 1)
         return is_better or _is_ahead(other, own)
 
     return sorted(node for node, other in reports.items() if node != me and is_rival(node, other))
+
+
+def givers(me: str, record: Record | None, reports: Mapping[str, Report]) -> list[str]:
+    """Return the spares that may have files of the last source which this one lacks, and that can give them."""
+    own = reports[me]
+    if record is None or me not in record.standbys or not own.front or own.work == Work.SERVED:
+        return []
+    source = reports.get(record.primary, Report())
+    if source.sending or _has_ended_with(source, own) or own.health not in (*_WHOLE, Health.SHAKEN):
+        return []
+    able = {node: each for node, each in reports.items() if each.front and each.health != Health.UNMOUNTED}
+    later = (
+        node for node, each in able.items() if each.front[0] == record.era and tuple(each.front) > tuple(own.complete)
+    )
+    return sorted(set(later) - {me, record.primary})
+
+
+def _has_ended_with(source: Report | None, spare: Report) -> bool:
+    """Return whether a spare has the last change of a service that was stopped."""
+    if source is None or source.end is None or source.crashed:
+        return False
+    return tuple(spare.position[:3]) == tuple(source.position[:3]) and spare.position[3] >= source.end
+
+
+def _is_further(other: Report, own: Report, entitled: bool) -> bool:
+    """Return whether another spare has got further. The front of one that still catches up says little."""
+    if other.health not in (*_WHOLE, Health.CHECKING, "") or other.position[0] != own.position[0]:
+        return False
+    if entitled and other.front and own.front:
+        return (*other.front, *other.position) > (*own.front, *own.position)
+    return tuple(other.position) > tuple(own.position)
 
 
 def _is_ahead(spare: Report, source: Report) -> bool:

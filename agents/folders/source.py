@@ -18,17 +18,16 @@ from __future__ import annotations
 import fcntl
 import signal
 import socket
-import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import closing, suppress
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
 from agents.folders import holes, outward, placing, renames, rsync, tree
 from agents.folders.copy import Copy
 from agents.folders.journal import Change, Feed
-from agents.folders.link import BROKEN, LEVEL, VERSION, Certificates, Link
+from agents.folders.link import BROKEN, LEVEL, VERSION, Certificates, Link, Server
 from agents.folders.rules import WRITEBACK_S, Progress
 from agents.folders.tree import Entry
 from agents.folders.words import MAX_LAG_S
@@ -42,7 +41,6 @@ WISHED_OPEN_S: Final = 3.0
 """The same for a file without which the spare is not complete."""
 QUIET_S, REMOVAL_S = 0.4, 5.0
 """Deletions wait for a pause, up to a limit. So the spare sees the whole of an `rm -r`."""
-MAX_CONNECTIONS: Final = 64
 _WISHED: Final = 0
 """The tick of a wish. Nobody knows when that file has changed."""
 
@@ -75,22 +73,12 @@ class Source:
     ) -> None:
         self.copy, self.members, self.wake, self.final = copy, members, wake, False
         self.max_lag_s: float = MAX_LAG_S
-        self._listener, self._certificates = listener, certificates
         self._began = time.monotonic()
         self._spares: dict[str, Standing] = {}
-        self._serving: dict[Link, threading.Thread] = {}
-        self._closed = threading.Event()
-        self._acceptor = threading.Thread(target=self._accept, daemon=True)
-        self._acceptor.start()
+        self._server = Server(listener, certificates, self._serve)
 
     def close(self) -> None:
-        self._closed.set()
-        self._listener.shutdown(socket.SHUT_RDWR)
-        self._acceptor.join()
-        self._listener.close()
-        for link, thread in self._serving.copy().items():
-            link.cut()
-            thread.join()
+        self._server.close()
 
     @property
     def links(self) -> list[str]:
@@ -106,32 +94,19 @@ class Source:
         spares = {node: self.standing(node) for node in self.members}
         return {node: Progress(time.monotonic() - each.as_of, each.tick) for node, each in spares.items()}
 
-    def _accept(self) -> None:
-        while not self._closed.is_set():
-            try:
-                with self._listener.accept()[0] as plain:
-                    if len(self._serving) < MAX_CONNECTIONS:
-                        link = Link(plain, self._certificates.context(server=True))
-                        self._serving[link] = thread = threading.Thread(target=self._serve, args=(link,), daemon=True)
-                        thread.start()
-            except OSError:
-                self._closed.wait(GATHER_S)
-
     def _serve(self, link: Link) -> None:
-        with closing(link), suppress(*BROKEN):
-            standing, hello = self.standing(link.identify(self.members)), link.receive()
-            if standing.link is not None:
-                standing.link.cut()
-            standing.link = link
-            try:
-                if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
-                    raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
-                with self.copy.journal.feed() as feed:
-                    _Session(self, link, feed, standing, modern="level" in hello).run()
-            except BROKEN as error:
-                standing.busy = False
-                link.send(refused=f"on the primary: {error}")
-        del self._serving[link]
+        standing, hello = self.standing(link.identify(self.members)), link.receive()
+        if standing.link is not None:
+            standing.link.cut()
+        standing.link = link
+        try:
+            if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
+                raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
+            with self.copy.journal.feed() as feed:
+                _Session(self, link, feed, standing, modern="level" in hello).run()
+        except BROKEN as error:
+            standing.busy = False
+            link.send(refused=f"on the primary: {error}")
 
 
 class _Session:

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import errno
 import math
-import socket
 import ssl
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
 from typing import Any, Final
 
 from agents.folders import edits, outward, placing, rules, shelves, tree
 from agents.folders.copy import Copy, row_for
 from agents.folders.fetching import NO_ROOM, Fetcher
 from agents.folders.lacks import MAX_LACKING, REST, Failures
-from agents.folders.link import BROKEN, LEVEL, VERSION, Certificates, Link
+from agents.folders.link import BROKEN, LEVEL, VERSION, Caller, Certificates, Link
 from agents.folders.placing import Placer
 from agents.folders.scope import is_within, order_of
 from agents.folders.tree import Entry
@@ -30,6 +28,13 @@ _OF_THE_DISK: Final = (errno.EROFS, errno.EIO, errno.EUCLEAN)
 
 class InUse(OSError):
     """Somebody works with the files of this spare."""
+
+
+def check_unused(copy: Copy, user: Callable[[bool], str]) -> None:
+    copy.settle()
+    # What a crashed source or a new spare has is no sign of a person.
+    if found := user(bool(copy.edits and copy.notes.scope) and not copy.notes.leading):
+        raise InUse(found)
 
 
 class Spare:
@@ -61,9 +66,7 @@ class Spare:
         """The time of the oldest change that the source has put off."""
         self.entitled = False
         """The cluster counts on this copy."""
-        self._certificates = certificates
-        self._link: Link | None = None
-        self._closed = threading.Event()
+        self._caller = Caller(certificates)
         self._thread = threading.Thread(target=self._keep, daemon=True)
         self._thread.start()
 
@@ -90,22 +93,15 @@ class Spare:
 
     def close(self) -> None:
         """Return when no more files change."""
-        self._closed.set()
-        while self._thread.is_alive():
-            if self._link is not None:
-                self._link.cut()
-            self._thread.join(RETRY_S)
+        self._caller.end(self._thread)
         self.copy.note(following=False)
 
     def check_unused(self) -> None:
-        self.copy.settle()
-        # What a crashed source or a new spare has is no sign of a person.
-        if user := self.user(bool(self.copy.edits and self.copy.notes.scope) and not self.copy.notes.leading):
-            raise InUse(user)
+        check_unused(self.copy, self.user)
 
     def _keep(self) -> None:
         rest_s, attempt = 0.0, 0
-        while not self._closed.wait(rest_s):
+        while not self._caller.ended.wait(rest_s):
             before, began = self.as_of, time.monotonic()
             try:
                 self.check_unused()
@@ -117,19 +113,10 @@ class Spare:
                 rest_s += min(MAX_REST_S, REST * (time.monotonic() - began))
 
     def _follow(self, host: str, port: int) -> None:
-        context = self._certificates.context(server=False)
-        family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
-        with closing(Link(socket.socket(family), context)) as link:
-            self._link = link
-            try:
-                link.dial(address)
-            except OSError as error:
-                raise OSError(f"no connection to TCP port {port} of {self.source}: {error.strerror or error}") from None
-            link.identify([self.source])
+        with self._caller.call(self.source, host, port) as link:
             link.send(version=VERSION, scope=self.copy.scope.digest, level=LEVEL)
             session = _Session(self, link, link.receive())
-            self.copy.note(following=True)
-            while not self._closed.is_set():
+            while not self._caller.ended.is_set():
                 session.round()
 
 
@@ -140,6 +127,7 @@ class _Session:
         self._history = {**hello["history"], self._term: sys.maxsize}
         if self._position < list(self._copy.notes.position[:2]):
             raise ValueError(f"{spare.source} is no longer the primary")
+        self._copy.note(following=True, terms=rules.with_term(self._copy.notes, self._term, self._position))
         self._wishes: set[str] = set()
         self._asked: set[str] = set()
         self._reached = self._complete = False
@@ -166,6 +154,8 @@ class _Session:
         end = self._link.receive()
         self._links = set(end.get("links", self._links))
         self._delete(self._checked(end["gone"]), end, placer, since)
+        deleted = (name for name in end["gone"] if name not in spare.withheld)
+        self._copy.note_deleted(dict.fromkeys(deleted, (*self._position, offer["tick"])))
         if self._cramped and end["reached"] is not None and "page" not in offer:
             raise self._cramped
         self._asked.difference_update(end["gone"], (each.name for each in entries))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 PORT: Final = 5470
 FOLLOWS_S: Final = 10
@@ -25,6 +25,32 @@ RELOAD: Final = "{}-reload-failed"
 DIFFERENCES: Final = "{}-differences"
 """A sentence about the changes of other copies that keep this one from serving."""
 WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES)
+LOSS: Final = "{}-loss"
+"""The `Loss` with which this primary has taken over. There is none after a planned move."""
+
+
+class Loss(NamedTuple):
+    """A spare was promoted at `at_s`. It may have lacked the changes of the last `span_s` of the `former` primary."""
+
+    former: str
+    at_s: int
+    span_s: int
+
+    @classmethod
+    def parse(cls, value: str) -> Loss | None:
+        try:
+            former, at_s, span_s = value.split()[:3]
+            return cls(former, int(at_s), int(span_s))
+        except ValueError:
+            return None
+
+    @property
+    def value(self) -> str:
+        return " ".join(map(str, self))
+
+    @property
+    def text(self) -> str:
+        return f"Its files may lack the changes of the last {self.span_s} s on {self.former}."
 
 
 class Condition(StrEnum):

@@ -14,6 +14,7 @@ from typing import Any
 
 from agents.folders.copy import Copy
 from agents.folders.link import Certificates
+from agents.folders.peers import Giver, Peer, Taker
 from agents.folders.scope import Scope
 from agents.folders.source import Source
 from agents.folders.spare import Spare
@@ -59,7 +60,7 @@ class Inside:
     def __init__(self, name: str, keys: str) -> None:
         self._copy = Copy(SCOPE, Path("/mnt/state"), 900, lambda _: None)
         self._certificates = Certificates(Path(keys), name)
-        self._role: Source | Spare | None = None
+        self._role: Source | Spare | Giver | Taker | None = None
 
     def rest(self) -> None:
         if self._role:
@@ -82,6 +83,20 @@ class Inside:
     def follow(self, source: str, port: int) -> None:
         self.rest()
         self._role = Spare(self._copy, source, [("127.0.0.1", port)], self._certificates, lambda _: "")
+
+    def give(self) -> int:
+        self.rest()
+        listener = socket.create_server(("127.0.0.1", 0))
+        self._role = Giver(self._copy, listener, self._certificates, ("a", "b", "c"))
+        return int(listener.getsockname()[1])
+
+    def take(self, giver: str, port: int) -> None:
+        self.rest()
+        self._role = Taker(self._copy, self._certificates, lambda _: "", lambda _: None)
+        self._role.peers = [Peer(giver, (("127.0.0.1", port),))]
+
+    def progress(self) -> list[object]:
+        return [self._copy.front, self._copy.notes.position]
 
     def finish(self) -> int:
         assert isinstance(self._role, Source)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from agents.folders.words import CONDITION, LACKING, MEANINGS, WITHHELD, Condition
+from agents.folders.words import CONDITION, LACKING, LOSS, MEANINGS, WITHHELD, Condition, Loss
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.replicas.keepers import record_of
@@ -44,6 +44,11 @@ def difference(name: str, node: Node) -> str:
     lacking, withheld = (node.attributes.get(each.format(name)) for each in (LACKING, WITHHELD))
     texts = (lacking and f"lacks the present state of {lacking}", withheld and f"still has the files of {withheld}")
     return ", and ".join(filter(None, texts))
+
+
+def loss(name: str, primary: Node) -> Loss | None:
+    """Return how old the files may have been with which a node has replaced a failed primary."""
+    return Loss.parse(primary.attributes.get(LOSS.format(name), ""))
 
 
 def service_of(cib: _Element, clone: str) -> str:

@@ -186,3 +186,41 @@ def test_the_report_says_what_differs() -> None:
     found = copy("primary", *new(2), *deleted(1))
     assert found.work == Work.STRAY
     assert found.summary == "2 new or changed files, such as /srv/0, and the deleted file /srv/2"
+
+
+THREE = PAIR._replace(standbys=("b", "c"))
+
+
+def spare(tick: int, front: int = 0) -> Report:
+    return copy("spare", tick=tick)._replace(front=(1, 1, 1, max(tick, front)), complete=(1, 1, 1, tick))
+
+
+@pytest.mark.parametrize("newer", [spare(60), spare(50, front=60), spare(40, front=60)])
+def test_an_older_spare_does_not_serve_until_it_has_fetched(newer: Report) -> None:
+    assert may_serve(THREE, b=spare(50), c=newer) == "c"
+    assert rules.givers("b", THREE, {"b": spare(50), "c": newer}) == ["c"]
+    assert may_serve(THREE, b=newer, c=newer) == "bc"
+
+
+def test_a_newer_spare_counts_although_it_gives_no_files() -> None:
+    of_0_4_0 = copy("spare", tick=60)
+    assert may_serve(THREE, b=spare(50), c=of_0_4_0) == "c"
+    assert not rules.givers("b", THREE, {"b": spare(50), "c": of_0_4_0})
+    assert may_serve(PAIR, b=spare(50), c=in_standby(of_0_4_0)) == ""
+
+
+def test_a_spare_that_is_damaged_or_still_catches_up_holds_nobody_up() -> None:
+    assert may_serve(THREE, b=spare(50), c=spare(60)._replace(health=Health.OLD)) == "b"
+    assert may_serve(PAIR, b=spare(50), c=spare(3, front=60)) == "b"
+
+
+@pytest.mark.parametrize("primary", [copy("primary")._replace(sending=True), Report(position=(1, 1, 1, 60), end=50)])
+def test_a_planned_move_asks_no_other_spare(primary: Report) -> None:
+    reports = {"a": primary, "b": spare(50), "c": spare(60)}
+    assert "b" in may_serve(THREE, **reports) and not rules.givers("b", THREE, reports)
+
+
+def test_of_any_sound_spares_one_serves() -> None:
+    dice, record = random.Random(3), PAIR._replace(standbys=("b", "c", "d"))
+    for _ in range(500):
+        assert may_serve(record, **{node: spare(dice.randrange(4), dice.randrange(6)) for node in "bcd"})

@@ -27,7 +27,7 @@ def report(health: str = "sound", tick: int = 9, serial: int = 1, informed: bool
     [
         ({"a": report(), "b": report()}, "ab"),
         ({"a": report("crashed"), "b": report(tick=3)}, "a"),
-        ({"b": report(tick=3), "c": report()}, "cb"),
+        ({"b": report(tick=3), "c": report()}, "c"),
         ({"b": report("edited"), "c": report()}, "cb"),
         ({"a": report(tick=3), "b": report()}, "b"),
         ({"a": report("crashed"), "d": report(serial=2)}, ""),
