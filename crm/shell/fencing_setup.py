@@ -44,7 +44,7 @@ def choose(shell: Shell) -> Way:
     if not can_ask(shell):
         raise ShellError(f"{UNCHANGED}: name one of these ways, or run the command at a terminal")
     known = {word: way for number, way in enumerate(usable, 1) for word in (str(number), way.name)}
-    while (answer := _typed("Which way?").lower()) not in known:
+    while (answer := _typed(shell, "Which way?").lower()) not in known:
         shell.warn(f"expected a number from 1 to {len(usable)}, or the name beside it")
     return known[answer]
 
@@ -69,23 +69,25 @@ def completed(shell: Shell, request: Request) -> Request:
     if site.obstacles(way) or (way is ways.WATCHDOG and site.has_third_vote):
         return request
     if way.has_devices:
-        places = {name: _typed(f"The device that switches {name} ({way.place}):") for name in site.machines}
-        user = request.user or ("" if way is ways.PLUG else _typed("User:"))
-        password = request.password or _typed("Password (Enter for none):", secret=True)
+        places = {name: _typed(shell, f"The device that switches {name} ({way.place}):") for name in site.machines}
+        user = request.user or ("" if way is ways.PLUG else _typed(shell, "User:"))
+        password = request.password or _typed(shell, "Password (Enter for none):", secret=True)
         return replace(request, places={name: at for name, at in places.items() if at}, user=user, password=password)
     if way is ways.DISK:
-        return replace(request, disk=_typed("The shared disk (/dev/disk/by-id/...):"))
-    vote = _typed("The third vote: the address of a third machine, or the path of an empty shared disk:")
+        return replace(request, disk=_typed(shell, "The shared disk (/dev/disk/by-id/...):"))
+    vote = _typed(shell, "The third vote: the address of a third machine, or the path of an empty shared disk:")
     if vote.startswith("/") or not vote:
         return replace(request, disk=vote)
     shell.say("\n    ".join((f"On {vote}, install Vigil and type:", *watchdogs.arbiter_commands(site.cluster, vote))))
-    certificate = request.certificate or text_of(_typed("Copy the file that it names to this machine. Its path here:"))
+    certificate = request.certificate or text_of(
+        _typed(shell, "Copy the file that it names to this machine. Its path here:")
+    )
     return replace(request, arbiter=vote, certificate=certificate)
 
 
-def _typed(question: str, *, secret: bool = False) -> str:
+def _typed(shell: Shell, question: str, *, secret: bool = False) -> str:
     try:
-        return getpass.getpass(f"{question} ") if secret else input(f"{question} ").strip()
+        return getpass.getpass(f"{question} ") if secret else shell.read_answer(f"{question} ")
     except EOFError:
         raise ShellError(UNCHANGED) from None
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, TextIO
@@ -74,6 +74,10 @@ class Shell:
     """Additional folders with wizards."""
     answers: int = 0
     """Number of questions that a person was asked so far."""
+    declined: bool = False
+    """True after a person has answered no. The rest of a pasted block is then not run."""
+    set_input_aside: Callable[[], bool] = field(default=lambda: False)
+    """Keeps what waits in the terminal for the next prompt, and returns whether there was text. The prompt sets it."""
     enduring: bool = False
     """True while a command continues even if nobody can read its output (`crm.shell.cluster.unfinished`)."""
     _session: Session | None = field(default=None)
@@ -176,10 +180,20 @@ class Shell:
         """Return what the user types at the terminal, in lower case. None if the terminal was closed."""
         self.answers += 1
         try:
-            return input(question).strip().lower()
+            return self.read_answer(question).lower()
         except EOFError:
             self.warn("")
             return None
+
+    def read_answer(self, question: str) -> str:
+        """Return a line that was entered after the question, and is not part of a block. May raise EOFError."""
+        self.set_input_aside()
+        answer = input(question)
+        while self.set_input_aside():
+            self.declined = True  # The other lines must not run without their first one.
+            self.warn("Pasted lines are no answer. Please type it.")
+            answer = input(question)
+        return answer.strip()
 
     def confirm(self, question: str) -> bool:
         """Return the user's answer to a question.
@@ -190,7 +204,9 @@ class Shell:
             return True
         if not sys.stdin.isatty():
             raise ShellError(f"{question} To answer yes, add --force to the command.")
-        return self.ask(f"{question} [y/N] ") in ("y", "yes")
+        agreed = self.ask(f"{question} [y/N] ") in ("y", "yes")
+        self.declined |= not agreed
+        return agreed
 
     def sure(self, question: str, force: bool = False, *, cost: str = "") -> bool:
         """Ask the user for a confirmation, unless `force` is true. Return the answer, and print a line if it is no.
@@ -232,6 +248,16 @@ class Shell:
             yield
         finally:
             self.preview = before
+
+    @contextmanager
+    def waiting(self, wanted: bool = True) -> Iterator[None]:
+        """Wait for the cluster after each change inside this context, if `wanted`."""
+        before = self.wait
+        self.wait = before or wanted
+        try:
+            yield
+        finally:
+            self.wait = before
 
     def settle(self, timeout_ms: int = 0, *, wait: bool = False) -> None:
         """Wait until the cluster is idle, if `wait` or --wait asks for it and there is a cluster."""

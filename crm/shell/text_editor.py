@@ -36,6 +36,7 @@ def edit_text(shell: Shell, objects: list[str]) -> None:
         raise shell_error(error) from None
     text, seen = before, edited_text.seen_in(before)
     while True:
+        shell.set_input_aside()
         text = run_editor(text)
         if text == before:
             shell.say("nothing was changed")

@@ -22,6 +22,7 @@ from crm.shell.commandline.help_page import GroupedHelp
 from crm.shell.commandline.level import choose, load, standing_in
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import exit_code
+from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 
 _PRINTABLE: Final = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]*")
@@ -129,6 +130,14 @@ def root(
         preferences.apply(shell, option or [], display)
         wait, force = wait or shell.wait, force or shell.force
         shell.wait, shell.force, shell.preview = wait, force, preview
+    elif cib not in (None, shell.cib_file) or run_dir not in (None, shell.run_dir) or host not in ("", shell.host):
+        raise ShellError(f"this shell works on {shell.session.name}; for --cib, --host or --run-dir, start another one")
+    else:
+        context.with_resource(shell.waiting(wait))
+        context.with_resource(shell.forcing(force))
+        # The commands of other levels do not wait for a commit. The walker restores this value.
+        level = context.invoked_subcommand
+        shell.collecting &= level is not None and root_group().get_command(None, level).name == "configure"
     context.obj = shell
     if version:
         from importlib.metadata import version as version_of

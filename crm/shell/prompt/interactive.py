@@ -6,12 +6,19 @@ import os
 import sys
 import threading
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from crm.shell import textfile
-from crm.shell.prompt.walker import Outcome, Walker, run_text
+from crm.shell.changes import counted
+from crm.shell.prompt import lines
+from crm.shell.prompt.walker import Outcome, Walker, run_block, run_text
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
+
+if TYPE_CHECKING:
+    from prompt_toolkit import PromptSession
+
+    from crm.shell.prompt.keyboard import Keyboard
 
 HISTORY: Final = "~/.local/state/vigil/crm_history"
 
@@ -36,7 +43,9 @@ def begin(shell: Shell) -> int:
     except ShellError as error:
         print(f"crm: {error}", file=sys.stderr)
         return 1
-    return loop(shell, path)
+    from crm.shell.prompt.keyboard import Keyboard
+
+    return loop(shell, path, Keyboard(sys.stdin))
 
 
 def _prepare() -> None:
@@ -44,10 +53,11 @@ def _prepare() -> None:
     import crm.shell.prompt.completion  # noqa: F401
 
 
-def loop(shell: Shell, path: tuple[str, ...] = ()) -> int:
+def loop(shell: Shell, path: tuple[str, ...] = (), keyboard: Keyboard | None = None) -> int:
     """Ask for lines and run them, until `quit` or the end of input. Return the exit code."""
     from prompt_toolkit import PromptSession
     from prompt_toolkit.history import FileHistory, History, InMemoryHistory
+    from prompt_toolkit.layout.processors import TabsProcessor
     from prompt_toolkit.shortcuts import CompleteStyle
 
     from crm.shell.prompt.lazy_completer import LazyCompleter
@@ -62,6 +72,8 @@ def loop(shell: Shell, path: tuple[str, ...] = ()) -> int:
     except OSError:
         pass
     prompt: PromptSession[str] = PromptSession(
+        input=keyboard,
+        input_processors=[TabsProcessor(char1=" ", char2=" ")],
         history=history,
         completer=LazyCompleter(walker),
         complete_while_typing=False,
@@ -74,15 +86,29 @@ def loop(shell: Shell, path: tuple[str, ...] = ()) -> int:
         threading.Thread(target=_prepare, daemon=True).start()
 
     prompt.app.after_render.add_handler(shown)
+    if keyboard is not None:
+        shell.set_input_aside = keyboard.set_aside
     while True:
-        try:
-            text = prompt.prompt(walker.prompt)
-            while text.rstrip().endswith("\\"):
-                text += "\n" + prompt.prompt("> ")
-        except KeyboardInterrupt:
-            continue
-        except EOFError:
-            print()
-            text = "quit"
-        if walker.execute(text) is Outcome.QUIT:
+        outcome, rest = run_block(walker, _read(prompt, walker))
+        if outcome is not Outcome.GOOD:
+            rest = f"{rest}\n{keyboard.take_waiting() if keyboard else ''}".strip()
+        if rest:
+            history.append_string(rest)
+            left = counted(len(rest.splitlines()), "more line")
+            shell.warn(f"crm: stopped here, and did not run {left}. The Up key recalls the rest.")
+        if outcome is Outcome.QUIT:
             return 0
+
+
+def _read(prompt: PromptSession[str], walker: Walker) -> str:
+    """Return a typed command or a pasted block, with its continuation lines."""
+    try:
+        text = lines.single_spaced(prompt.prompt(walker.prompt))
+        while lines.is_unfinished(text):
+            text += "\n" + lines.single_spaced(prompt.prompt("> "))
+    except KeyboardInterrupt:
+        return ""
+    except EOFError:
+        print()
+        return "quit"
+    return text

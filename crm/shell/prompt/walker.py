@@ -3,21 +3,22 @@
 Theory of operation. `Walker` either changes the level (`configure`, `up`, `quit`), or runs the command in the same way
 as a one-shot call. In the configure level, statements are collected until `commit`. If there are uncommitted edits,
 leaving the level asks the user; a script commits them.
-`run_text` passes the lines of a text to it. The first failure ends the run.
+`run_text` passes the lines of a script to it, and `run_block` those from the prompt. The first failure ends the run.
 """
 
 from __future__ import annotations
 
 import re
-import shlex
 import subprocess
 import sys
 from enum import StrEnum
 from typing import Any, Final
 
 from crm.api.errors import ApiError
+from crm.editing.grammar import lexer
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import text_of
+from crm.shell.prompt import lines
 from crm.shell.session import Done, ShellError, only_reading
 from crm.shell.shell import Shell
 
@@ -26,7 +27,7 @@ QUIT: Final = ("quit", "exit", "bye")
 HELP: Final = ("help", "?", "h")
 LIST: Final = ("ls",)
 CONFIGURE: Final = ("configure",)
-_CONTINUED: Final = re.compile(r"\\[ \t\r]*\n")
+_PROGRAM: Final = re.compile(r"(?:sudo\s+)?crm(?:\s+|\Z)")
 _LEVEL: Final = re.compile(r"crm\([^()]*\)([\w/]*)\*?#")
 """Pattern of the prompt of this shell, and of crmsh."""
 
@@ -58,7 +59,8 @@ class Walker:
         if not stripped or stripped.startswith("#"):
             return Outcome.GOOD
         try:
-            return self._execute(self._as_typed(stripped))
+            self._follow_prompt(stripped)
+            return self._execute(_without_prompt(stripped))
         except Done:
             return Outcome.GOOD
         except (ShellError, ApiError) as error:
@@ -68,50 +70,50 @@ class Walker:
             print()
             return Outcome.FAILED
 
-    def _as_typed(self, text: str) -> str:
-        """Return a line without the prompt and the word `crm`, which users copy from web pages.
+    def _follow_prompt(self, text: str) -> None:
+        """Enter the level that a prompt before the command shows. Users copy such lines from web pages."""
+        if (shown := _LEVEL.match(text)) is None:
+            return
+        level = tuple(shown[1].split("/")) if shown[1] else ()
+        if level != self.path and _is_level(resolve(level)) and not self._go_to(level):
+            raise ShellError("the level was not left")
 
-        Enter the level that the prompt shows.
-        """
-        from crm.editing.grammar import lexer
-
-        if (prompt := lexer.PROMPT.match(text)) is not None:
-            text = text[prompt.end() :].lstrip()
-            shown = _LEVEL.match(prompt[0])
-            level = tuple(shown[1].split("/")) if shown is not None and shown[1] else ()
-            if shown is not None and level != self.path and (not level or _is_level(resolve(level))):
-                if self.leave(len(self.path)) is not Outcome.GOOD:
-                    raise ShellError("the level was not left")
-                self._enter(level)
-        words = text.split(maxsplit=2)
-        if words[:1] == ["crm"] and len(words) > 1:
-            # The configure level does not need its own name. With the name, the command would commit at once.
-            inside = self.path == CONFIGURE and len(words) == 3 and words[1] == CONFIGURE[0]
-            text = words[2] if inside else text.split(maxsplit=1)[1]
-        return text
+    def _go_to(self, level: tuple[str, ...]) -> bool:
+        """Enter a level from anywhere. Return False if the user prefers to stay with the uncommitted edits."""
+        if level[:1] != self.path[:1] and self.leave(len(self.path)) is not Outcome.GOOD:
+            return False
+        self._enter(level)
+        return True
 
     def _execute(self, text: str) -> Outcome:
         if text.startswith("!"):
             if self.shell.preview:
                 raise only_reading()
             return Outcome.GOOD if subprocess.run(text[1:], shell=True, check=False).returncode == 0 else Outcome.FAILED
-        first = text.split(maxsplit=1)[0]
-        if text in UP:
+        level = self.path
+        if program := _PROGRAM.match(text):
+            # `crm node standby` means the same in each level, although `node` is also a statement.
+            level, text = (), text[program.end() :]
+        bare = lines.without_comments(text)
+        if not bare or bare.startswith("#"):
+            return Outcome.GOOD
+        first, *rest = bare.split()
+        if bare in UP:
             return self.leave(1)
-        if text in QUIT:
+        if bare in QUIT:
             return Outcome.QUIT if self.leave(len(self.path)) is Outcome.GOOD else Outcome.FAILED
         if first in HELP:
-            return self._help(text.split()[1:])
-        if text in LIST:
+            return self._help(level, rest)
+        if bare in LIST:
             print("  ".join(self.commands()))
             return Outcome.GOOD
-        path = self.path
-        rest = text
-        if self.path != CONFIGURE and self._full_name((), first) == "configure" and len(text.split(maxsplit=1)) > 1:
-            path, rest = CONFIGURE, text.split(maxsplit=1)[1]
-        if path == CONFIGURE and (keyword := self._statement_keyword(rest.split(maxsplit=1)[0])):
-            return self._statement(keyword + rest[len(rest.split(maxsplit=1)[0]) :], at_once=path != self.path)
-        return self._command(_words(text))
+        if rest and not _where(level, first) and self._full_name((), first) == "configure":
+            statement = text.split(maxsplit=1)[1]
+        else:
+            statement = text if level == CONFIGURE else ""
+        if statement and (keyword := self._statement_keyword(word := statement.split(maxsplit=1)[0])):
+            return self._statement(keyword + statement[len(word) :])
+        return self._command(level, lines.words_of(bare))
 
     def _statement_keyword(self, word: str) -> str:
         """Return the statement keyword that a word in the configure level stands for; "" if it is a command."""
@@ -120,21 +122,15 @@ class Walker:
         name = word if is_statement(word) else self._full_name(CONFIGURE, word)
         return name if name and is_statement(name) else ""
 
-    def _statement(self, text: str, *, at_once: bool) -> Outcome:
+    def _statement(self, text: str) -> Outcome:
         """Apply statements. They have the quoting rules of the configure language, not those of a command line."""
-        from crm.editing.grammar import lexer
         from crm.shell import loading
 
         statements, problems = lexer.split(text)
         if problems:
             raise loading.language_error(problems)
-        collecting = self.shell.collecting
-        self.shell.collecting = collecting and not at_once
-        try:
-            for statement in statements:
-                loading.put_statement(self.shell, statement)
-        finally:
-            self.shell.collecting = collecting
+        for statement in statements:
+            loading.put_statement(self.shell, statement)
         return Outcome.GOOD
 
     def _full_name(self, path: tuple[str, ...], word: str) -> str:
@@ -149,9 +145,11 @@ class Walker:
         found = resolve((*path, word))
         return "" if found is None else str(found.name)
 
-    def _command(self, words: list[str]) -> Outcome:
+    def _command(self, level: tuple[str, ...], words: list[str]) -> Outcome:
         from crm.shell.commandline import tree
 
+        if not words:
+            return Outcome.GOOD
         if words[0] == "cd":
             words = words[1:] or ["/"]
         if words[0].startswith("/"):
@@ -160,35 +158,20 @@ class Walker:
                 return Outcome.FAILED
             if not words[0]:
                 return Outcome.GOOD
-        path = self._where(words[0])
+            level = ()
+        path = _where(level, words[0])
         words[0] = self._full_name(path, words[0]) or words[0]
-        target = resolve((*path, *words))
-        if target is not None and _is_level(target):
-            if path != self.path and self.leave(len(self.path)) is not Outcome.GOOD:
-                return Outcome.FAILED
-            self._enter((*path, *words))
-            return Outcome.GOOD
+        full = (*path, *words)
+        if _is_level(resolve(full)):
+            return Outcome.GOOD if self._go_to(full) else Outcome.FAILED
         if not path and not words[0].startswith("-") and resolve((words[0],)) is None:
             raise ShellError(f"there is no command {words[0]!r} here; help shows those there are")
         collecting = self.shell.collecting
-        # A configure command that is given in another level is a one-shot: it commits at once.
-        self.shell.collecting = collecting and path[:1] == CONFIGURE
         try:
-            code = tree.run([*path, *words], self.shell)
+            code = tree.run(list(full), self.shell)
         finally:
             self.shell.collecting = collecting
         return Outcome.GOOD if code == 0 else Outcome.FAILED
-
-    def _where(self, word: str) -> tuple[str, ...]:
-        """Return the level in which a command is looked up: this level if it has the name, then the top.
-
-        Short forms follow in the same order.
-        """
-        if word in self.commands():
-            return self.path
-        if word in LEVELS or word in ABBREVIATIONS or not self.path:
-            return ()
-        return self.path if resolve((*self.path, word)) is not None else ()
 
     def commands(self) -> list[str]:
         """Return the names of the commands in this level."""
@@ -215,32 +198,40 @@ class Walker:
 
                 changes.commit(self.shell)
             else:
+                self.shell.declined = True
                 self.shell.say("the changes were dropped")
         self._enter(self.path[:-levels])
         return Outcome.GOOD
 
     def _ask(self) -> str:
-        try:
-            answer = input("There are changes that are not committed. Commit them? [yes/no/cancel] ")
-        except EOFError:
-            answer = "no"
-        return {"y": "y", "n": "n"}.get(answer.strip().lower()[:1], "c")
+        answer = self.shell.ask("There are changes that are not committed. Commit them? [yes/no/cancel] ")
+        return {"y": "y", "yes": "y", "n": "n", "no": "n", None: "n"}.get(answer, "c")
 
-    def _help(self, words: list[str]) -> Outcome:
+    def _help(self, level: tuple[str, ...], words: list[str]) -> Outcome:
         from crm.shell.commandline import tree
 
-        path = self.path if not words or words[0] in self.commands() else ()
+        path = level if not words or words[0] in command_names(level) else ()
         code = tree.run(["help", *path, *words], self.shell)
         if not words:
             print("Also: help [COMMAND], ls, up, quit, !COMMAND of the system's shell. Tab completes.")
         return Outcome.GOOD if code == 0 else Outcome.FAILED
 
 
-def _words(text: str) -> list[str]:
-    try:
-        return shlex.split(_CONTINUED.sub(" ", text))
-    except ValueError as error:
-        raise ShellError(f"{text!r}: {str(error).lower()}") from None
+def _without_prompt(text: str) -> str:
+    prompt = lexer.PROMPT.match(f"{text} ")
+    return text if prompt is None else text[prompt.end() :].lstrip()
+
+
+def _where(level: tuple[str, ...], word: str) -> tuple[str, ...]:
+    """Return the level in which a command is looked up: this level if it has the name, then the top.
+
+    Short forms follow in the same order.
+    """
+    if not level or word in command_names(level):
+        return level
+    if word in LEVELS or word in ABBREVIATIONS:
+        return ()
+    return level if resolve((*level, word)) is not None else ()
 
 
 def resolve(path: tuple[str, ...]) -> Any:
@@ -270,40 +261,31 @@ def _is_level(command: Any) -> bool:
     return hasattr(command, "list_commands")
 
 
-def join_lines(lines: list[str]) -> list[tuple[int, str]]:
-    """Return the logical lines, each with the number of its first physical line.
+def run_block(walker: Walker, text: str) -> tuple[Outcome, str]:
+    """Run what was entered at the prompt. Return the last outcome, and the lines that were not run.
 
-    A backslash at the end continues a line. A comment inside a statement is left out. The statement continues after it
-    if the comment ends with a backslash, or if the next line is indented.
+    The block ends at a failure, and at a question that the user declines. Later lines rely on the earlier ones.
     """
-    from crm.editing.grammar.lexer import is_comment_line
-
-    found: list[tuple[int, str]] = []
-    pending: list[str] = []
-    start = 1
-    for number, line in enumerate(lines, start=1):
-        if pending and is_comment_line(line):
-            following = lines[number] if number < len(lines) else ""
-            if line.rstrip().endswith("\\") or following[:1] in (" ", "\t"):
-                continue
-            line = ""
-        if not pending:
-            start = number
-        pending.append(line)
-        if not line.rstrip().endswith("\\") or (len(pending) == 1 and line.lstrip().startswith("#")):
-            found.append((start, "\n".join(pending)))
-            pending = []
-    if pending:
-        found.append((start, "\n".join(pending)))
-    return found
+    shell = walker.shell
+    commands = [command for _, command in lines.commands_of(text) if command.strip()]
+    for done, command in enumerate(commands, start=1):
+        shell.declined = False
+        try:
+            if len(commands) > 1:
+                print(f"{walker.prompt}{_without_prompt(command.strip())}", flush=True)
+            shell.set_input_aside()
+            outcome = walker.execute(command)
+        except KeyboardInterrupt:
+            outcome = Outcome.FAILED
+        if outcome is not Outcome.GOOD or shell.declined:
+            return Outcome.QUIT if outcome is Outcome.QUIT else Outcome.FAILED, "\n".join(commands[done:])
+    return Outcome.GOOD, ""
 
 
 def run_text(shell: Shell, text: str, source: str, path: tuple[str, ...] = ()) -> int:
     """Run a script, and commit its edits at the end. The first failure ends it. Return the exit code."""
-    from crm.editing.grammar.lexer import without_lost_backslashes
-
     walker = Walker(shell, path, script=True)
-    for number, line in join_lines(without_lost_backslashes(text).splitlines()):
+    for number, line in lines.commands_of(text):
         outcome = walker.execute(line)
         if outcome is Outcome.FAILED:
             print(f"crm: {source}, line {number}: stopped here", file=sys.stderr)
