@@ -22,7 +22,7 @@ from typing import Final
 META: Final = "CRM_meta_"
 TIMEOUT: Final = "CRM_meta_timeout"
 _NOT_DIGESTED: Final = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
-_TRACING: Final = frozenset(("trace_ra", "trace_dir", "trace_file"))
+TRACING: Final = frozenset(("trace_ra", "trace_dir", "trace_file"))
 
 _CONTROLS: Final = (*range(0x20), 0x7F)
 _ENTITIES: Final = str.maketrans({"<": "&lt;", ">": "&gt;", "&": "&amp;", '"': "&quot;"})
@@ -58,7 +58,7 @@ def digested_parameters(params: Mapping[str, str], interval_ms: int = 0, *, trac
     Tracing does not change the resource, so it must not cause a restart. A recurring operation does restart, so that it
     is traced from then on. `tracing` keeps these parameters in all operations, as Pacemaker does.
     """
-    left_out = _NOT_DIGESTED if interval_ms or tracing else _NOT_DIGESTED | _TRACING
+    left_out = _NOT_DIGESTED if interval_ms or tracing else _NOT_DIGESTED | TRACING
     kept = {name: value for name, value in params.items() if not name.startswith(META) and name not in left_out}
     if interval_ms and TIMEOUT in params:
         kept[TIMEOUT] = params[TIMEOUT]

@@ -12,12 +12,12 @@ from lxml import etree
 
 from crm.cib import nvpairs
 from crm.cib.dates import parse_interval_ms
+from crm.cib.digest import TRACING
 from crm.editing.configuration import Configuration, ConfigurationError
 from crm.verbs import lifecycle
 
 ALWAYS: Final = ("start", "stop")
 OF_PROMOTABLE: Final = ("promote", "demote")
-_PARAMETERS: Final = ("trace_ra", "trace_dir", "trace_file")
 
 
 def trace(
@@ -49,7 +49,7 @@ def untrace(configuration: Configuration, identity: str, operation: str | None, 
     done: list[str] = []
     for primitive in _primitives(configuration, identity):
         for op in list(_configured(primitive, operation, interval)):
-            found = [pair for name in _PARAMETERS for pair in nvpairs.pairs(op, nvpairs.PARAMETERS, name)]
+            found = [pair for name in TRACING for pair in nvpairs.pairs(op, nvpairs.PARAMETERS, name)]
             if found:
                 nvpairs.take(found)
                 done.append(_name(op))

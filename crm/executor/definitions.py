@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from agents.types import ExecStatus, OcfCode, OperationResult
-from crm.cib.digest import digested_parameters, without
+from crm.cib.digest import TRACING, digested_parameters, without
 from crm.executor.resource import Job, Resource
 from crm.executor.types import META, Order
 
@@ -115,8 +115,12 @@ def _differ(one: Order, other: Order) -> bool:
     return one.agent != other.agent or first != second
 
 
+def _is_of_the_order(name: str) -> bool:
+    return name.startswith(META) or name in TRACING
+
+
 def _with_definition(order: Order, known: Order) -> Order:
-    """Return an order with its own meta-attributes, and with the agent and the parameters of another one."""
-    parameters = {name: value for name, value in order.parameters.items() if name.startswith(META)}
-    parameters.update((name, value) for name, value in known.parameters.items() if not name.startswith(META))
+    """Return an order with its own meta-attributes and tracing, and the agent and parameters of another one."""
+    parameters = {name: value for name, value in order.parameters.items() if _is_of_the_order(name)}
+    parameters.update((name, value) for name, value in known.parameters.items() if not _is_of_the_order(name))
     return replace(order, agent=known.agent, traits=known.traits, parameters=parameters)

@@ -8,12 +8,14 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from agents.durations import milliseconds
 from crm.api import errors
+from crm.api.client import DEFAULT_RUN_DIR, socket_path
 from crm.api.node_names import spelled
 from crm.cib.connections import remote_nodes
 from crm.commands import resources as commands
@@ -563,7 +565,7 @@ def trace(
     operation: TracedOperation = None,
     interval: TracedInterval = None,
     folder: Annotated[
-        str | None, typer.Argument(metavar="[DIR]", help="Folder for the traces. Default: RUN_DIR/trace_ra.")
+        str | None, typer.Argument(metavar="[DIR]", help="Folder for the traces. Default: /run/vigil/trace_ra.")
     ] = None,
     log_dir: Annotated[str, typer.Option("--dir", help="Folder for the traces, if no interval is given.")] = "",
 ) -> None:
@@ -571,7 +573,9 @@ def trace(
     shell = shell_of(context)
     log_dir = log_dir or folder or ""
     done = change(shell, lambda configuration: tracing.trace(configuration, resource, operation, interval, log_dir))
-    shell.say(f"{resource} is traced: {', '.join(done)}; the files are in {log_dir or 'RUN_DIR/trace_ra'} of each node")
+    # With --host, the socket is that of a tunnel on this machine.
+    usual = Path(DEFAULT_RUN_DIR) if shell.host else Path(socket_path(shell.run_dir)).parent
+    shell.say(f"{resource} is traced: {', '.join(done)}; the files are in {log_dir or usual / 'trace_ra'} of each node")
 
 
 @app.command()

@@ -277,3 +277,14 @@ def test_a_monitor_that_fails_with_new_parameters_replaces_the_former_one() -> N
     world.done(OK)
     assert "web_monitor_1000" in world.reports[-1].forget
     assert set(world.entries()) == {"web_last_0", "web_last_failure_0"}
+
+
+@pytest.mark.parametrize("action", ["stop", "demote"])
+@pytest.mark.parametrize("before", [{}, {"trace_ra": "1", "trace_dir": "/old"}])
+@pytest.mark.parametrize("now", [{}, {"trace_ra": "1", "trace_dir": "/new"}])
+def test_tracing_follows_the_present_order(action: str, before: dict[str, Any], now: dict[str, Any]) -> None:
+    world = World()
+    world.order("start", ip="10.0.0.1", **before)
+    world.done()
+    world.order(action, ip="10.0.0.2", **now)
+    assert at_work(world) == (DUMMY, {"ip": "10.0.0.1", **now})
