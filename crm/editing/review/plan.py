@@ -234,7 +234,7 @@ def _as_executed(transition: Transition) -> list[Change]:
     stopped = {action.rsc for action in transition.synapses if action.task == "stop"}
     return [
         replace(each, blocked=True) if each.change == "Stop" and each.resource not in stopped else each
-        for each in transition.summary.changes
+        for each in map(Change.with_role_on_its_node, transition.summary.changes)
     ]
 
 

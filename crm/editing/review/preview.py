@@ -40,7 +40,8 @@ def of(
     numbering = Numbering(transition.state)
 
     def lines_of(one: Transition) -> list[str]:
-        return replace(one.summary, changes=numbering.of(one.state, one.summary.changes)).lines()
+        changes = [each.with_role_on_its_node() for each in one.summary.changes]
+        return replace(one.summary, changes=numbering.of(one.state, changes)).lines()
 
     lines = [*lines_of(transition), *_also(transition)]
     transitions = course(cib, transition, later, masked=masked, earlier=earlier)

@@ -8,7 +8,7 @@ widths are computed from all lines before the text is written.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from crm.policy.actions.model import OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
@@ -28,6 +28,17 @@ class Change:
     destination: Node | None = None
     blocked: bool = False
     next_role: Role = Role.STOPPED
+
+    def with_role_on_its_node(self) -> Change:
+        """Return the line with the role that the resource has on the node that it leaves.
+
+        The instances of a deleted clone count as one resource. `crm_simulate` shows its highest role for each node.
+        """
+        role, _, rest = self.details.partition(" ")
+        promoted_on = self.resource.promoted_on
+        if role != ROLE_NAMES[Role.PROMOTED] or not promoted_on or self.origin in promoted_on:
+            return self
+        return replace(self, details=f"{ROLE_NAMES[Role.UNPROMOTED]} {rest}")
 
 
 @dataclass(slots=True, frozen=True)

@@ -13,7 +13,7 @@ from crm.cib import xml
 from crm.editing import tracing
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
-from crm.editing.review import plan
+from crm.editing.review import plan, preview
 from crm.policy import inject
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
@@ -334,3 +334,13 @@ def test_no_start_is_announced_on_a_remote_machine_that_the_change_gets_fenced()
     found = plan.of(before, configuration.root)
     assert found.fenced == ("r1",)
     assert [step for step in found.steps if step.change == "Start"] == []
+
+
+@pytest.mark.parametrize(("primary", "standby"), [("n1", "n2"), ("n2", "n1")])
+def test_a_deleted_clone_has_only_one_promoted_instance(primary: str, standby: str) -> None:
+    clone = "primitive st ocf:vigil:Stateful\nclone both st meta promotable=true\n"
+    cib = started(TEXT.replace(f"node {primary}", f"node {primary} attributes master-st=10") + clone)
+    wanted = deepcopy(cib)
+    wanted.find(".//resources").remove(wanted.find(".//clone[@id='both']"))
+    assert {each.where for each in plan.of(cib, wanted).steps} == {f"Promoted {primary}", f"Unpromoted {standby}"}
+    assert "".join(preview.of(wanted)).count("Promoted") == 1
