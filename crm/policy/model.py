@@ -425,6 +425,7 @@ class FenceNode:
     priority_delay: bool = False  # attach priority-fencing-delay (spec: Status of a cluster node)
     # false: fencing is not possible now (spec: Whether a node can be fenced), the op exists but stays optional.
     required: bool = True
+    failure: HistoryEntry | None = None  # the failed operation that demands the fencing
 
 
 @dataclass(slots=True, frozen=True, eq=False)

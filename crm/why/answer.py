@@ -178,7 +178,22 @@ def answer(
     question = replace(question, part=connected(part, resource, now, above=MANY))
     ways = ways_out(question.part, now, resource, node)
     given = _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
-    return replace(given, hints=(*needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints))
+    hints = (*needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints)
+    return replace(given, facts=(*given.facts, *_fenced(question, found)), hints=hints)
+
+
+def _fenced(question: _Question, found: _Explained) -> Iterator[str]:
+    """Yield why the cluster has fenced members that are offline now. Their failures are no longer in the CIB."""
+    history = (question.about.get("fencing") or {}).get("history") or ()
+    last = {each["target"]: each for each in history if each["outcome"] == "done"}
+    for node in found.state.nodes if found.node is None else (found.node,):
+        entry = last.get(node.name)
+        if entry and not node.online and entry.get("alive") and not entry.get("asked"):
+            yield f"{node.name} was fenced at {_local(entry['ended'])}, because {entry['reason']}."
+
+
+def _local(moment: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(moment))
 
 
 def _about_data(found: _Explained) -> Iterator[str]:
@@ -315,8 +330,7 @@ def _by_itself(question: _Question, *, promoted: bool) -> Iterator[str]:
     moment = next_time(part, question.now, lambda moment: runs_at(part, moment, resource, node, promoted=promoted))
     if moment is not None:
         where = f" on {node}" if node is not None else ""
-        when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(moment))
-        yield Step(f"Without a command, it {'is promoted' if promoted else 'starts'}{where} at {when}.")
+        yield Step(f"Without a command, it {'is promoted' if promoted else 'starts'}{where} at {_local(moment)}.")
 
 
 def _taken_back(found: Mapping[str, str], proposal: Proposal) -> str:

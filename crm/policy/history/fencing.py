@@ -11,7 +11,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from crm.policy.model import FenceNode, Node, NodeKind, Primitive
+from crm.policy.model import FenceNode, HistoryEntry, Node, NodeKind, Primitive
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState
@@ -86,8 +86,10 @@ def _lacks_ticket(state: ClusterState) -> bool:
     return any(ticket.id in needed and (ticket.standby or not ticket.granted) for ticket in state.tickets.values())
 
 
-def request_fencing(state: ClusterState, node: Node, reason: str, priority_delay: bool = False) -> None:
-    """Request fencing of a node, for this reason."""
+def request_fencing(
+    state: ClusterState, node: Node, reason: str, priority_delay: bool = False, failure: HistoryEntry | None = None
+) -> None:
+    """Request fencing of a node, for this reason. `failure`: the failed operation that demands it."""
     if node.is_guest:
         container = container_of(node)
         if container is not None and not container.failed and container.managed:
@@ -104,4 +106,4 @@ def request_fencing(state: ClusterState, node: Node, reason: str, priority_delay
     elif node.unclean:
         return
     node.unclean = True
-    state.requests.append(FenceNode(node, reason, priority_delay, can_fence(state, node)))
+    state.requests.append(FenceNode(node, reason, priority_delay, can_fence(state, node), failure))

@@ -54,7 +54,17 @@ def in_bundle(rsc: Resource) -> bool:
 class Interpreter:
     """The history of one resource on one node, as far as it has been read."""
 
-    __slots__ = ("ends_with_expired", "last_failure", "node", "reaction", "reader", "recorded", "rsc", "state")
+    __slots__ = (
+        "ends_with_expired",
+        "fences_for",
+        "last_failure",
+        "node",
+        "reaction",
+        "reader",
+        "recorded",
+        "rsc",
+        "state",
+    )
 
     def __init__(self, reader: Reader, rsc: Primitive, node: Node) -> None:
         self.reader = reader
@@ -63,6 +73,7 @@ class Interpreter:
         self.node = node
         self.reaction = OnFail.IGNORE
         self.last_failure: HistoryEntry | None = None
+        self.fences_for: HistoryEntry | None = None
         self.recorded: set[str] = set()
         self.ends_with_expired = False
         """Whether the latest entry is a failure that has expired. It says nothing about the state."""
@@ -309,6 +320,8 @@ class Interpreter:
         if self.node.online and (rc != 5 or state.options.symmetric):
             self._record(entry)
         self.reaction = max(self.reaction, reaction)
+        if reaction is OnFail.FENCE:
+            self.fences_for = entry
         if operation == "stop":
             ban(state, rsc, self.node, self._cause(entry, operation))
         elif operation == "migrate_to":

@@ -154,7 +154,7 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
         if rsc.managed and _is_stopped_unseen(reader, node, history.xml):
             rsc.role = Role.STARTED
     _note_recurring(reader, history)
-    _Outcome(reader, rsc, node, interpreter.reaction).settle()
+    _Outcome(reader, rsc, node, interpreter.reaction, interpreter.fences_for).settle()
     role = target_role(reader.state, rsc)
     if role is not Role.UNKNOWN and (rsc.next_role is Role.UNKNOWN or rsc.next_role > role):
         rsc.next_role = role
@@ -234,7 +234,10 @@ def _note_recurring(reader: Reader, history: LrmResource) -> None:
 class _Outcome:
     """The state of one resource on one node after all its history entries."""
 
-    def __init__(self, reader: Reader, rsc: Primitive, node: Node, reaction: OnFail) -> None:
+    def __init__(
+        self, reader: Reader, rsc: Primitive, node: Node, reaction: OnFail, failure: HistoryEntry | None
+    ) -> None:
+        self.failure = failure
         self.reader = reader
         self.state = reader.state
         self.rsc = rsc
@@ -296,7 +299,7 @@ class _Outcome:
         if reaction is OnFail.IGNORE:
             return
         if reaction is OnFail.FENCE:
-            request_fencing(state, node, f"{rsc.id} failed there")
+            request_fencing(state, node, f"{rsc.id} failed there", failure=self.failure)
         elif reaction is OnFail.DEMOTE:
             rsc.failed = True
             state.requests.append(ForceDemote(rsc, node))

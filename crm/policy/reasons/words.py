@@ -16,6 +16,7 @@ from crm.policy.model import (
     Clone,
     ClusterState,
     Contribution,
+    FenceNode,
     Kind,
     MultipleActive,
     Node,
@@ -53,6 +54,18 @@ def _names(nodes: set[Node]) -> str:
     return listed([node.name for node in sorted(nodes, key=lambda node: node.index)])
 
 
+def why_fenced(request: FenceNode) -> str:
+    """Return the reason of a fencing, with the failed action and the agent's message.
+
+    The fencing erases the node's history, and its log is off with it. So this text is all that the others keep.
+    """
+    entry = request.failure
+    if entry is None:
+        return request.reason
+    said = facts.without_stamps(entry.xml.get("exit-reason", "").strip())
+    return f"{request.reason} ({entry.operation}: {said or outcome(entry.rc, entry.status)})"
+
+
 def describe(change: Contribution, state: ClusterState, assignment: Assignment) -> str:
     """Describe the cause of a changed score without the amount: `location constraint l1`."""
     cause, node = change.cause, change.node.name
@@ -64,7 +77,9 @@ def describe(change: Contribution, state: ClusterState, assignment: Assignment) 
         return f"{node} has not enough capacity left for it ({cause.detail}{'; ' + users if users else ''})"
     if cause.kind == "fail-count":
         text = cause.detail.replace(" (migration-threshold INFINITY)", "")
-        return text.replace("failed fatally there", "failed there, and is not tried again")
+        expires = state.by_id.get(cause.id, change.resource).failure_timeout_s
+        then = "waits until the failure expires" if expires else "is not tried again"
+        return text.replace("failed fatally there", f"failed there, and {then}")
     if cause.kind == "failure":
         return _EXIT_CODE.sub(lambda found: f"failed ({outcome(int(found[1]))})", cause.detail)
     if cause.kind == "health" and change.change < 0:

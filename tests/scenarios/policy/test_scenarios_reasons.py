@@ -206,3 +206,9 @@ def test_an_instance_says_why_it_is_promoted_or_not() -> None:
     assert "          +100  location constraint ms-on-n3-100 for the promoted role" in lines
     assert "  not promoted: its promotion score is 10, and others come first" in lines
     assert "  not promoted: its promotion score is -1, which is below 0" in lines
+
+
+def test_a_failure_that_expires_is_not_called_final() -> None:
+    failed = {"fail-count-web#start_0": "INFINITY", "last-failure-web#start_0": str(NOW)}
+    text = cib(primitive("web", {"failure-timeout": "60s"}), attributes={"n1": failed})
+    assert explain_text(parsed(text), "web", "n1", NOW).endswith("and waits until the failure expires.")
