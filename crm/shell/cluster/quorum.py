@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Final
 
 from lxml import etree
 
@@ -21,6 +21,14 @@ from crm.verbs.quorum import standing as votes_of
 from messaging import forecast
 from messaging.forecast import Side, Standing
 from messaging.quorum import CONFIGURED
+
+_ON_THE_DISK: Final = {
+    "none": "writes to the disk",
+    "bid": "writes to the disk, and asks to become master",
+    "master": "writes to the disk, and is the master",
+    "silent": "does not write to the disk",
+    "unknown": "has not been seen on the disk yet",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +100,21 @@ def report(answer: Mapping[str, Any]) -> list[str]:
         lines.append(f"its evidence is now at: {', '.join(answer.get('evidence_at') or ()) or 'nobody'}")
     detail = answer.get("evidence_detail")
     if isinstance(detail, dict):
-        lines.append(
-            "tie-breaker: " + "; ".join(f"{key.replace('_', ' ')} {_words(value)}" for key, value in detail.items())
-        )
+        lines.extend(tie_breaker_lines(detail))
     return lines
+
+
+def tie_breaker_lines(detail: Mapping[str, Any]) -> list[str]:
+    """Describe the tie-breaker's own report. A quorum disk gets a line for each other node."""
+    shown = {
+        key: value
+        for key, value in detail.items()
+        if key not in ("nodes", "lives") and (value or key not in ("evicted_by", "other_disk", "error"))
+    }
+    return [
+        "tie-breaker: " + "; ".join(f"{key.replace('_', ' ')} {_words(value)}" for key, value in shown.items()),
+        *(f"  {node} {_ON_THE_DISK.get(claim, claim)}" for node, claim in detail.get("nodes", {}).items()),
+    ]
 
 
 def fields(answer: Mapping[str, Any]) -> dict[str, Any]:

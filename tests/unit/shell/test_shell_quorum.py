@@ -211,3 +211,10 @@ def test_no_fencing_is_promised_that_no_device_can_do() -> None:
     lost = quorum.what_if(standing, names, quorum.Question(down="n3"), then)
     assert "no fence device can switch n3 off now" in lost[1]
     assert "fences n2 before it recovers" in quorum.what_if(standing, names, quorum.Question(down="n2"), then)[1]
+
+
+def test_the_quorum_disks_report_is_in_words() -> None:
+    detail = {"master": "a", "nodes": {"b": "none", "c": "silent"}, "lives": {"b": 1798925002454}, "error": ""}
+    lines = ["tie-breaker: master a", "  b writes to the disk", "  c does not write to the disk"]
+    assert quorum.tie_breaker_lines(detail) == lines
+    assert quorum.tie_breaker_lines({"holds": False, "error": "gone"}) == ["tie-breaker: holds no; error gone"]
