@@ -10,9 +10,11 @@ import math
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
+from enum import IntEnum
 from typing import Final
 
 from crm.manual import sections, topics
+from crm.manual.concordance import Concordance
 from crm.manual.words import stem, subjects, synonyms, terms_of, words_of
 
 IN_HEADING: Final = 5.0
@@ -51,6 +53,24 @@ _OPTION: Final = re.compile(r"^\| `(\w[\w.-]+)` \|", re.MULTILINE)
 _KEY: Final = re.compile(r"^\| ([^|\n]{1,32}) \|", re.MULTILINE)
 
 
+class _Part(IntEnum):
+    BODY = 0
+    TITLE = 1
+    HEADING = 2
+    OPTION = 3
+    LINK = 4
+    KEY = 5
+
+
+_WORTH: Final[dict[int, float]] = {
+    _Part.TITLE: IN_TITLE,
+    _Part.HEADING: IN_HEADING,
+    _Part.OPTION: IN_HEADING,
+    _Part.LINK: IN_LINK,
+    _Part.KEY: IN_KEY,
+}
+
+
 class Index:
     """The index of some pages, given as Markdown by name. A section's number is its place in `sections`."""
 
@@ -60,54 +80,65 @@ class Index:
         self.sections = [
             each for each in every if not each.anchor or (each.body.strip() and each.page != topics.CONTENTS)
         ]
-        self.words: Counter[str] = Counter()
-        self._counts: dict[str, dict[int, float]] = defaultdict(dict)
-        self._synonyms: dict[str, set[str]] = defaultdict(set)
-        links: dict[str, set[str]] = defaultdict(set)
+        self._texts = Concordance()
+        self.words = self._texts.words
+        self._in_body: list[float] = []
+        """What a word of its body is worth, for each section."""
+        links: dict[str, list[str]] = defaultdict(list)
         for address, text in _links(pages):
-            links[address].update(self._read(text))
+            links[address].append(text)
         described = subjects()
         for number, section in enumerate(self.sections):
             self._add(number, section, links[section.address], described.get(section.address, []))
+        self._synonyms: dict[str, set[str]] = defaultdict(set)
         for phrase, others in synonyms().items():
-            term = self._read(phrase)[-1]
-            self._synonyms[term] |= {" ".join(map(stem, words_of(each))) for each in others} - {term}
+            self.words.update(words := words_of(phrase))
+            self._synonyms[terms_of(words)[-1]] |= others
 
-    def _read(self, text: str) -> list[str]:
-        words = words_of(text)
-        self.words.update(words)
-        return terms_of(words)
+    def _add(self, number: int, section: sections.Section, linked: list[str], phrases: list[str]) -> None:
+        first = number * len(_Part)
+        terms = self._texts.add(first + _Part.BODY, sections.plain(section.body))
+        length = terms / 2 / USUAL_WORDS  # Half of the terms are pairs.
+        self._in_body.append(1 / (1 - LENGTH_EFFECT + LENGTH_EFFECT * length))
+        title = [section.title, section.page.rpartition("/")[2]]
+        keys = [sections.plain(key) for key in _KEY.findall(section.body)]
+        heading = [section.heading] if section.anchor else title
+        parts = {
+            _Part.TITLE: title,
+            _Part.HEADING: [*heading, *phrases, *(keys if section.page == "glossary" else ())],
+            _Part.OPTION: _OPTION.findall(section.body),
+            _Part.LINK: linked,
+            _Part.KEY: keys,
+        }
+        for part, texts in parts.items():
+            for text in texts:
+                self._texts.add(first + part, text)
 
-    def _add(self, number: int, section: sections.Section, linked: set[str], phrases: list[str]) -> None:
-        body = self._read(sections.plain(section.body))
-        title = {*self._read(section.title), *self._read(section.page.rpartition("/")[2])}
-        heading = set(self._read(section.heading)) if section.anchor else title
-        heading = heading.union(*map(self._read, phrases))
-        # The row of an option such as `no-quorum-policy` is about these words together, but not about each.
-        heading |= {term for name in _OPTION.findall(section.body) for term in self._read(name) if " " in term}
-        keys = {term for key in _KEY.findall(section.body) for term in self._read(sections.plain(key))}
-        if section.page == "glossary":
-            heading |= keys
-        length = len(body) / 2 / USUAL_WORDS  # Half of the terms are pairs.
-        in_body = 1 / (1 - LENGTH_EFFECT + LENGTH_EFFECT * length)
-        places = ((body, in_body), (title, IN_TITLE), (heading, IN_HEADING), (linked, IN_LINK), (keys, IN_KEY))
-        for terms, worth in places:
-            for term in terms:
-                counts = self._counts[term]
-                counts[number] = counts.get(number, 0) + worth
+    def _counts(self, term: str) -> dict[int, float]:
+        """Return how often each section has a term. Each part but the body counts once, with its worth."""
+        counts: dict[int, float] = defaultdict(float)
+        found = Counter(divmod(each, len(_Part)) for each in self._texts.find(term))
+        for (number, part), times in sorted(found.items()):
+            if part == _Part.BODY:
+                counts[number] += times * self._in_body[number]
+            # The row of an option such as `no-quorum-policy` is about these words together, but not about each.
+            elif part != _Part.OPTION or (" " in term and (number, _Part.HEADING) not in found):
+                counts[number] += _WORTH[part]
+        return counts
 
     def terms(self) -> list[str]:
-        return sorted({*self._counts, *self._synonyms})
+        return sorted({*self._texts.terms(), *self._synonyms})
 
     def weights(self, term: str) -> dict[int, int]:
         """Return the term's weight by the section's number. Whole numbers add up alike in Python and JavaScript."""
-        own, others = self._counts.get(term, {}), self._synonyms.get(term, ())
+        own = self._counts(term)
+        others = {" ".join(map(stem, words_of(each))) for each in self._synonyms.get(term, ())} - {term}
         is_pair = " " in term and not others
         if is_pair and len(own) == 1 and max(own.values()) <= IN_KEY:
             return {}  # Most pairs are such accidents, and they would double the site's index.
         merged = dict(own)
         for other in others:
-            for number, count in self._counts.get(other, {}).items():
+            for number, count in self._counts(other).items():
                 merged[number] = max(merged.get(number, 0), AS_SYNONYM * count)
         exact, weights = self._bm25(own), {}
         for number, score in sorted(self._bm25(merged).items()):

@@ -30,9 +30,17 @@ class Topic:
     markdown: str
 
 
+def _folder() -> Path:
+    return _PACKAGED if _PACKAGED.is_dir() else CHECKOUT / "docs"
+
+
+def page_file(name: str) -> Path:
+    return _folder() / f"{name}.md"
+
+
 def pages() -> dict[str, Path]:
     """Return the file of each page by its name, such as `guide/quorum`."""
-    folder = _PACKAGED if _PACKAGED.is_dir() else CHECKOUT / "docs"
+    folder = _folder()
     return {path.relative_to(folder).with_suffix("").as_posix(): path for path in sorted(folder.rglob("*.md"))}
 
 

@@ -8,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from crm.manual import index, sections, topics, words
+from crm.manual.concordance import Concordance
 from crm.manual.search import search
 from crm.shell.commandline.tree import run
 
@@ -108,3 +109,10 @@ def test_any_text_is_a_question(manual, question):
 def test_the_sections_of_broken_markup_have_all_words(pieces):
     parts = sections.split("p", "# T\n" + "".join(pieces))
     assert sum((each.heading + each.body).count("word") for each in parts) == pieces.count("word ")
+
+
+def test_each_word_is_found_by_its_stem(manual):
+    texts, every = Concordance(), words.words_of(" ".join([*manual.words, "dying", "skies", "possibility"]))
+    for number, word in enumerate(every):
+        texts.add(number, word)
+    assert [word for number, word in enumerate(every) if number not in texts.find(words.stem(word))] == []
