@@ -10,6 +10,8 @@ from typing import Any, Final
 
 from typer.core import TyperGroup
 
+from crm.shell.commandline.statement_help import StatementCommand
+
 EXAMPLES: Final[dict[str, dict[str, dict[str, str]]]] = {
     "": {
         "Start here (crm help two-servers explains each step)": {
@@ -59,6 +61,28 @@ GROUPS: Final[dict[str, dict[str, str]]] = {
     },
 }
 """For each large level, the commands below each heading."""
+SUMMARIES: Final = {
+    "cluster": "Create or join a cluster, start and stop nodes, check their state.",
+    "fencing": "Set up, check and test fencing, and show its history.",
+    "protect": "Keep systemd units, a virtual machine or a container running.",
+    "unprotect": "Give a service back to systemd, libvirt or podman, still running.",
+    "alert": "Get a message when a service is down, and when it runs again.",
+    "script": "Wizards: set up common services from a few parameters.",
+    "lab": "Clusters on this machine: real nodes, faults on demand.",
+    "status": "Show nodes, resources, failures and fencing.",
+    "why": "Explain why a resource runs where it does, or why it does not run.",
+    "events": "Show what happened on all nodes, in order.",
+    "resource": "Start, stop, move and watch resources.",
+    "node": "Nodes: standby, maintenance, fencing, attributes.",
+    "maintenance": "Stop managing the cluster, a resource or a node for a time.",
+    "database": "Look after the copies of a PostgreSQL or MariaDB database.",
+    "files": "List, restore and discard the files that mirrored folders keep.",
+    "configure": "Show and change the configuration.",
+    "rehearse": "Show what each single fault would do to the services.",
+    "console": "Print a link that logs you in to the web console.",
+    "help": "Search the manual, or explain a command or a finding.",
+}
+"""The lines of `crm --help`. Loading all levels for their own texts would take five times as long."""
 RARE: Final[dict[str, dict[str, str]]] = {
     "": {
         "Reports": "availability history report",
@@ -77,12 +101,9 @@ class GroupedHelp(TyperGroup):
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)
         sections = {heading: list(rows.items()) for heading, rows in EXAMPLES.get(level, {}).items()}
-        commands = {name: self.get_command(ctx, name) for name in self.list_commands(ctx)}
-        left = {
-            name: (each.help or "").partition("\n\n")[0] for name, each in commands.items() if each and not each.hidden
-        }
+        left = self._summaries(ctx)
         for heading, names in GROUPS.get(level, {}).items():
-            sections[heading] = [(name, _brief(left.pop(name), level)) for name in names.split() if name in left]
+            sections[heading] = [(name, left.pop(name)) for name in names.split() if name in left]
         rare = RARE.get(level, {})
         sections["Less often (crm help COMMAND)"] = [(kind, ", ".join(names.split())) for kind, names in rare.items()]
         for name in " ".join(rare.values()).split():
@@ -94,10 +115,15 @@ class GroupedHelp(TyperGroup):
                 with formatter.section(heading):
                     formatter.write_dl(rows)
 
+    def _summaries(self, ctx: Any) -> dict[str, str]:
+        """Return the line of each command that is not hidden."""
+        known = {} if self.name else dict.fromkeys(" ".join(RARE[""].values()).split(), "") | SUMMARIES
+        others = {name: self.get_command(ctx, name) for name in self.list_commands(ctx) if name not in known}
+        return known | {name: _summary(each) for name, each in others.items() if each and not each.hidden}
 
-def _brief(text: str, level: str) -> str:
-    """Return a command's line in the list. That of `crm` itself has only first sentences."""
-    return text if level else text.partition(". ")[0].removesuffix(".") + "."
+
+def _summary(command: Any) -> str:
+    return command.summary if isinstance(command, StatementCommand) else (command.help or "").partition("\n\n")[0]
 
 
 def make_plain(command: Any) -> None:

@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import re
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from typing import Annotated, Any, Final
 
@@ -38,8 +40,27 @@ _GUESSED: Final = {
 """What people mean by words for which a command of that name, or of a similar one, would be the wrong advice."""
 
 
+_UsageError: Final[Any] = typer.BadParameter.__base__
+"""typer does not export this class."""
+
+
+@contextmanager
+def _usage_errors() -> Iterator[None]:
+    """Print a mistake in the command line in the form of all other errors."""
+    try:
+        yield
+    except _UsageError as error:
+        context, message = error.ctx, error.format_message()
+        if context is not None and context.command.no_args_is_help and message == context.get_help():
+            raise
+        print(f"crm: {message}", file=sys.stderr)
+        if context is not None:
+            print(f"{context.get_usage()}\nFor more:  {context.command_path} --help", file=sys.stderr)
+        raise typer.Exit(error.exit_code) from None
+
+
 class LazyGroup(GroupedHelp):
-    """Imports the module of a level when it is needed. Help and suggestions need all of them."""
+    """Imports the module of a level when it is needed. Suggestions need all of them."""
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         hint = replaced_commands.of("", cmd_name)
@@ -60,16 +81,27 @@ class LazyGroup(GroupedHelp):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the command. If it only exists in a level, end with an error that names it: `crm resource cleanup`."""
-        if self.get_command(ctx, args[0]) is None:
-            places = [(level, getattr(self.commands.get(level), "commands", {}).get(args[0])) for level in LEVELS]
-            whole = [f"crm {level} {args[0]}" for level, found in places if found is not None and not found.hidden]
-            if meant := _GUESSED.get(args[0], whole):
-                ctx.fail(f"There is no 'crm {args[0]}'. Use {' or '.join(meant)}")
+        if self.get_command(ctx, args[0]) is None and (meant := self.elsewhere(args[0])):
+            ctx.fail(f"There is no 'crm {args[0]}'. Use {' or '.join(meant)}")
         return super().resolve_command(ctx, args)
+
+    def elsewhere(self, word: str) -> tuple[str, ...]:
+        """Return the whole commands that a word may mean, which is no command at the top."""
+        places = [(level, getattr(self.get_command(None, level), "commands", {}).get(word)) for level in LEVELS]
+        return _GUESSED.get(word, tuple(f"crm {level} {word}" for level, found in places if found and not found.hidden))
+
+    def make_context(self, *args: Any, **more: Any) -> Any:
+        with _usage_errors():
+            return super().make_context(*args, **more)
+
+    def invoke(self, ctx: Any) -> Any:
+        with _usage_errors():
+            return super().invoke(ctx)
 
 
 app = typer.Typer(
     cls=LazyGroup,
+    rich_markup_mode=None,
     invoke_without_command=True,
     add_completion=False,
     pretty_exceptions_enable=False,

@@ -39,6 +39,7 @@ from crm.shell import (
 )
 from crm.shell.commandline import force
 from crm.shell.commandline.level import make_level
+from crm.shell.commandline.statement_help import OLDER, StatementCommand, syntax_of
 from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
@@ -83,45 +84,20 @@ def _translate(action: Callable[[], T]) -> T:
         raise reading.shell_error(error) from None
 
 
-_STATEMENT_HELP: Final = {
-    "monitor": "Watch a resource: RESOURCE[:ROLE] INTERVAL[:TIMEOUT]",
-    "primitive": "A resource: ID AGENT [params ...] [meta ...] [utilization ...] [op NAME ...]...",
-    "rsc_template": "A template for primitives: ID AGENT [params ...] [meta ...] [op ...]...",
-    "group": "Resources that run together, in order: ID MEMBER... [meta ...]",
-    "clone": "A resource that runs on many nodes: ID MEMBER [meta ...]",
-    "ms": "A promotable clone: ID MEMBER [meta ...]",
-    "bundle": "A container: ID docker|podman ... [network ...] [storage ...] [primitive ID]",
-    "location": "Where a resource may run: ID RESOURCE SCORE: NODE, or ID RESOURCE rule ...",
-    "colocation": "What runs together: ID SCORE: DEPENDENT PRIMARY",
-    "order": "What comes first: ID [KIND:] FIRST[:ACTION] THEN[:ACTION]",
-    "rsc_ticket": "What needs a ticket: ID TICKET: RESOURCE [loss-policy=...]",
-    "property": "Options of the cluster: NAME=VALUE...",
-    "rsc_defaults": "Defaults of all resources: NAME=VALUE...",
-    "op_defaults": "Defaults of all operations: NAME=VALUE...",
-    "node": "A node's attributes: NAME [attributes ...] [utilization ...]",
-    "tag": "A name for several objects: ID MEMBER...",
-    "fencing_topology": "Which devices fence which node: [TARGET:] DEVICE[,DEVICE]...",
-    "alert": "A program that is told: ID PATH [to RECIPIENT]",
-    "role": "What may be seen and changed: ID read|write|deny ...",
-    "acl_target": "The roles of a user: ID ROLE...",
-    "acl_group": "The roles of a group of users: ID ROLE...",
-    XML: "An object as XML.",
-}
-
-
 def _statement_command(keyword: str) -> Callable[..., None]:
     def command(context: typer.Context, words: Annotated[list[str] | None, typer.Argument()] = None) -> None:
         given = force.without_options(context, words or [])
         if not given:
-            raise ShellError(f"{keyword} needs arguments: {_STATEMENT_HELP.get(keyword, 'crm help configure')}")
+            raise ShellError(f"{keyword} needs arguments (crm help configure {keyword}):\n{syntax_of(keyword)}")
         loading.put_statement(shell_of(context), statement_of(keyword, given))
 
-    command.__doc__ = _STATEMENT_HELP.get(keyword, "An old spelling.")
     return command
 
 
 for _keyword in (*READERS, XML):
-    app.command(_keyword, context_settings=_RAW, hidden=_keyword not in _STATEMENT_HELP)(_statement_command(_keyword))
+    app.command(_keyword, cls=StatementCommand, context_settings=_RAW, hidden=_keyword in OLDER)(
+        _statement_command(_keyword)
+    )
 
 
 def statement_of(keyword: str, words: list[str]) -> Statement:

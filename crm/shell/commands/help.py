@@ -16,6 +16,7 @@ from crm.manual import terminal, topics
 from crm.manual.sections import Section
 from crm.shell.commandline import replaced_commands, shorthand, tree
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
+from crm.shell.commandline.statement_help import OLDER
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 
@@ -40,7 +41,7 @@ def explain(
     """
     words = " ".join(words or ()).split()
     width = min(shutil.get_terminal_size().columns, MAX_COLUMNS)
-    command = _command_in(words)
+    command = _statement_in(words) or _command_in(words)
     if words and not command:
         print(_from_the_manual(" ".join(words), width))
         return
@@ -48,6 +49,16 @@ def explain(
         raise typer.Exit(code)
     if (len(words) == 1 or words != command) and (hits := _search(" ".join(words))):
         print(f"\nIn the manual:\n\n{terminal.list_hits(hits[:MAX_HITS_AFTER_COMMAND], width)}")
+
+
+def _statement_in(words: list[str]) -> list[str]:
+    """Return the command for a statement's keyword alone. `node` and `alert` mean the levels of these names."""
+    if len(words) != 1 or words[0] in LEVELS or words[0] in OLDER:
+        return []
+    from crm.editing.grammar.lexer import XML
+    from crm.editing.grammar.statements import READERS
+
+    return ["configure", *words] if words[0] in (*READERS, XML) else []
 
 
 def _command_in(words: list[str]) -> list[str]:
@@ -85,6 +96,6 @@ def _from_the_manual(question: str, width: int) -> str:
 
 
 def _search(question: str) -> list[Section]:
-    from crm.manual import index, search  # `crm --help` loads this module, and needs no stemmer.
+    from crm.manual import index, search  # The help of a command needs no stemmer.
 
     return search.search(index.of_the_manual(), question)

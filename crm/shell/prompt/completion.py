@@ -178,6 +178,8 @@ def _options(table: dict[str, cib_options.Option], current: str) -> Iterator[str
     name, equals, _ = current.partition("=")
     if not equals:
         yield from (f"{option}=" for option in table)
+        if name:  # Most guides have the older names.
+            yield from (f"{alias}=" for option in table.values() for alias in option.aliases)
         return
     option = cib_options.known(table, name)
     if option is not None:
@@ -305,7 +307,7 @@ class ShellCompleter(Completer):
         self._catalogue = Installed()
 
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterator[Completion]:
-        text = document.text_before_cursor.replace("\\\n", " ")
+        text = document.text_before_cursor.replace("\\\n", " ").rpartition("\n")[2]
         words = text.split()
         if not text or text[-1].isspace():
             words.append("")

@@ -8,6 +8,7 @@ leaving the level asks the user; a script commits them.
 
 from __future__ import annotations
 
+import difflib
 import re
 import subprocess
 import sys
@@ -165,7 +166,7 @@ class Walker:
         if _is_level(resolve(full)):
             return Outcome.GOOD if self._go_to(full) else Outcome.FAILED
         if not path and not words[0].startswith("-") and resolve((words[0],)) is None:
-            raise ShellError(f"there is no command {words[0]!r} here; help shows those there are")
+            raise ShellError(f"there is no command {words[0]!r} here; {_advice(level, words[0])}")
         collecting = self.shell.collecting
         try:
             code = tree.run(list(full), self.shell)
@@ -210,7 +211,7 @@ class Walker:
     def _help(self, level: tuple[str, ...], words: list[str]) -> Outcome:
         from crm.shell.commandline import tree
 
-        path = level if not words or words[0] in command_names(level) else ()
+        path = level if not words or words[0] in getattr(resolve(level), "commands", ()) else ()
         code = tree.run(["help", *path, *words], self.shell)
         if not words:
             print("Also: help [COMMAND], ls, up, quit, !COMMAND of the system's shell. Tab completes.")
@@ -232,6 +233,13 @@ def _where(level: tuple[str, ...], word: str) -> tuple[str, ...]:
     if word in LEVELS or word in ABBREVIATIONS:
         return ()
     return level if resolve((*level, word)) is not None else ()
+
+
+def _advice(level: tuple[str, ...], word: str) -> str:
+    """Return what an unknown command may mean: the same one in another level, or a similar one in this level."""
+    names = dict.fromkeys((*command_names(level), *LEVELS, *UP, *QUIT))
+    meant = resolve(()).elsewhere(word) or difflib.get_close_matches(word.lower(), names, 1)
+    return f"did you mean {' or '.join(meant)}?" if meant else "help shows those there are"
 
 
 def resolve(path: tuple[str, ...]) -> Any:

@@ -62,3 +62,9 @@ def test_configure_show_does_the_same_without_the_tree(tmp_path, capsys, text, w
     (tmp_path / "cib.xml").write_text(text)
     line = ["--cib", str(tmp_path / "cib.xml"), "configure", "show", *words.split()]
     assert (start(line), capsys.readouterr()) == (tree.run(line), capsys.readouterr())
+
+
+def test_the_first_help_loads_no_level():
+    ran = subprocess.run([sys.executable, "-c", PROGRAM, "crm", "--help"], capture_output=True, text=True, check=True)
+    assert "Every day:" in ran.stdout
+    assert [each for each in ran.stderr.split() if each.startswith(("crm.shell.commands.", "rich"))] == []
