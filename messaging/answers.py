@@ -8,6 +8,7 @@ from messaging import forecast, risks
 from messaging import quorum as arithmetic
 from messaging.messages import RowFlag
 from messaging.node import Node
+from messaging.risk import Risk
 
 
 def status(node: Node) -> dict[str, Any]:
@@ -62,7 +63,7 @@ def standing(node: Node) -> forecast.Standing:
     )
 
 
-def find_risks(node: Node, trouble: str) -> tuple[str, ...]:
+def find_risks(node: Node, trouble: str) -> tuple[Risk, ...]:
     """Return a sentence for each problem that may cost the quorum at the next fault.
 
     `trouble`: why this node's tie-breaker does not answer.

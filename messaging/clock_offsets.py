@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from messaging.risk import Risk
+
 INTERVAL_MS = 30_000
 TOLERATED_MS = 3000
 """Difference in milliseconds that is not reported. Clocks that a time server sets differ by much less."""
@@ -27,7 +29,7 @@ class ClockOffsets:
         _, before = self._last.get(peer, (0, 0))
         self._last[peer] = before, offset
 
-    def describe(self, members: Collection[int], names: Mapping[int, str]) -> list[str]:
+    def describe(self, members: Collection[int], names: Mapping[int, str]) -> list[Risk]:
         """Return a sentence for each difference, with the members whose clocks differ so much from this node's."""
         found: dict[str, list[str]] = {}
         for peer, offsets in sorted(self._last.items()):
@@ -36,10 +38,14 @@ class ClockOffsets:
                 difference = f"{_span(abs(offset))} {'behind' if offset > 0 else 'ahead of'} this node's"
                 found.setdefault(difference, []).append(names.get(peer, str(peer)))
         return [
-            f"the clock{'s' if len(who) > 1 else ''} of {', '.join(who)} "
-            f"{'are' if len(who) > 1 else 'is'} {difference}: time "
-            "constraints, failure timeouts and logs are wrong. Compare date on all nodes. "
-            "On the one with the wrong time: chronyc makestep"
+            Risk(
+                f"the clock{'s' if len(who) > 1 else ''} of {', '.join(who)} "
+                f"{'are' if len(who) > 1 else 'is'} {difference}: time "
+                "constraints, failure timeouts and logs are wrong. Compare date on all nodes. "
+                "On the one with the wrong time: chronyc makestep",
+                "clock",
+                who,
+            )
             for difference, who in found.items()
         ]
 

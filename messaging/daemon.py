@@ -58,6 +58,7 @@ from messaging.links.network import Network
 from messaging.local import LocalServer
 from messaging.node import Node
 from messaging.persist import LastQuorumFile, StateStore
+from messaging.risk import Risk
 from messaging.state_writer import StateWriter
 from messaging.tiebreak import kinds
 from messaging.tiebreak.preference import Prefer
@@ -240,7 +241,7 @@ class Daemon:
             self._save_last_quorum()
             self._writer.retry()
 
-    def _find_risks(self) -> tuple[str, ...]:
+    def _find_risks(self) -> tuple[Risk, ...]:
         trouble = self._tie_breaker.trouble() if self._tie_breaker is not None else ""
         self._node.announce_tie_breaker(silent=bool(trouble))
         members = self._node.view.member_ids if self._node.view else frozenset()
@@ -370,8 +371,10 @@ class Daemon:
                     }
                 return answer
             case "risks":
+                found = self._find_risks()
                 return {
-                    "risks": list(self._find_risks()),
+                    "risks": list(found),
+                    "values": [each.to_json() for each in found],
                     "read_only_risk": self._writer.read_only_risk,
                     "last_quorum": self._newest_state(),
                 }

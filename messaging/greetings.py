@@ -16,6 +16,7 @@ from messaging.clock_offsets import INTERVAL_MS, ClockOffsets
 from messaging.config import MessagingConfig
 from messaging.last_quorum import LastQuorum, read_record, record_document
 from messaging.links.network import Network
+from messaging.risk import Risk
 from messaging.settings_match import SettingsMatch
 from messaging.watchdog_core import presumed_ms
 
@@ -68,7 +69,7 @@ class Greetings:
             self._on_watchdog(peer, int(document["watchdog_ms"]))
         return "watchdog_ms" in document
 
-    def differences(self, members: Collection[int], names: Mapping[int, str]) -> list[str]:
+    def differences(self, members: Collection[int], names: Mapping[int, str]) -> list[Risk]:
         """Return sentences that name the members whose settings or clocks differ from this node's."""
         return self._settings.describe(members, names, now_ms()) + self._clocks.describe(members, names)
 

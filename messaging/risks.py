@@ -16,6 +16,7 @@ from itertools import combinations, islice
 
 from messaging import quorum
 from messaging.forecast import Standing
+from messaging.risk import Risk
 
 MAX_TRIED = 256
 """Limit of combinations to try for each number of lost nodes. It is enough, as nearly all nodes have equal votes."""
@@ -23,7 +24,7 @@ MAX_TRIED = 256
 
 def find(
     standing: Standing, names: Mapping[int, str], members: frozenset[int], trouble: str, unconnected: Collection[str]
-) -> tuple[str, ...]:
+) -> tuple[Risk, ...]:
     """Return a sentence for each problem that may cost the quorum at the next fault.
 
     `trouble`: why this node's tie-breaker does not answer. `unconnected`: nodes that are heard but have no stream.
@@ -31,13 +32,14 @@ def find(
     found = []
     text = _tie_breaker(standing, names, members, trouble)
     if text:
-        found.append(text)
+        found.append(Risk(text, "tie-breaker", (names.get(n, str(n)) for n in sorted(standing.silent & members))))
     for name in unconnected:
-        found.append(
+        text = (
             f"{name} cannot join: it is heard, but there is no connection for messages. "
             f"A firewall drops TCP packets or the "
             "answers to them; crm cluster doctor names the port"
         )
+        found.append(Risk(text, "no-connection", (name,)))
     return tuple(found)
 
 

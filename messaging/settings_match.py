@@ -11,6 +11,7 @@ import json
 from collections.abc import Collection, Mapping
 
 from messaging.config import MessagingConfig
+from messaging.risk import Risk
 
 SETTLED_MS = 10_000
 """Time for a change to reach all nodes. Only a difference that lasts longer is reported."""
@@ -64,7 +65,7 @@ class SettingsMatch:
     def _differing(self, peer: int) -> list[str]:
         return [name for name, digest in self.own.items() if self._told[peer].get(name, digest) != digest]
 
-    def describe(self, members: Collection[int], names: Mapping[int, str], now_ms: int) -> list[str]:
+    def describe(self, members: Collection[int], names: Mapping[int, str], now_ms: int) -> list[Risk]:
         """Return sentences that name the members whose settings differ, and the remedy.
 
         Members with the same differing sections share a sentence.
@@ -74,7 +75,11 @@ class SettingsMatch:
             if peer in members and now_ms - since_ms >= SETTLED_MS:
                 found.setdefault(tuple(self._differing(peer)), []).append(names.get(peer, str(peer)))
         return [
-            f"this node has another {' and '.join(sections)} in vigil.toml than {', '.join(who)}; "
-            f"{_REMEDY[sections[0]]}"
+            Risk(
+                f"this node has another {' and '.join(sections)} in vigil.toml than {', '.join(who)}; "
+                f"{_REMEDY[sections[0]]}",
+                "settings",
+                who,
+            )
             for sections, who in found.items()
         ]

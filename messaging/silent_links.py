@@ -5,13 +5,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from messaging.risk import Risk
 
-def silent_links(answer: Mapping[str, Any]) -> list[str]:
+
+def silent_links(answer: Mapping[str, Any]) -> list[Risk]:
     """Return a text for each link on which an online node is not heard, or is only reached by unicast."""
     alive = {peer.get("name") for peer in answer.get("peers", []) if peer.get("state") == "alive"}
     return [
-        f"link {link.get('number')} to {peer.get('name')} "
-        f"{'is not reached by the group' if peer.get('by_unicast') else 'is ' + peer['state']}"
+        Risk(
+            f"link {link.get('number')} to {peer.get('name')} "
+            f"{'is not reached by the group' if peer.get('by_unicast') else 'is ' + peer['state']}",
+            f"link-{link.get('number')}",
+            (peer["name"],),
+        )
         for link in answer.get("links", [])
         for peer in link.get("peers", [])
         if peer.get("name") in alive and (peer.get("state") in ("down", "never heard") or peer.get("by_unicast"))

@@ -13,6 +13,7 @@ from messaging.disk_thread import DiskThread, when_done
 from messaging.effects import Durable
 from messaging.last_quorum import Record
 from messaging.persist import LastQuorumFile, StateStore
+from messaging.risk import Risk
 from messaging.types import READ_ONLY
 
 LEAST_BYTES = 1 << 20
@@ -71,24 +72,26 @@ class StateWriter:
         if limit_ms:
             self._thread.wait(limit_ms)
 
-    def trouble(self) -> Iterator[str]:
+    def trouble(self) -> Iterator[Risk]:
         """Yield a sentence if this node's state folder is full or read-only, or if its disk hangs.
 
         The node continues: on a full disk it reuses the space of old files.
         """
         folder = self._folder
         if self._thread.busy_ms >= HANGS_MS:
-            yield f"the disk of this node does not answer, so {folder} cannot be written: dmesg may show why"
+            yield Risk(
+                f"the disk of this node does not answer, so {folder} cannot be written: dmesg may show why", "disk"
+            )
             return
         try:
             room = os.statvfs(folder)
         except OSError as error:
-            yield f"the state folder {folder} of this node cannot be read: {error.strerror}"
+            yield Risk(f"the state folder {folder} of this node cannot be read: {error.strerror}", "disk")
             return
         if room.f_flag & os.ST_RDONLY:  # the kernel does this after an error of the disk
-            yield self.read_only_risk
+            yield Risk(self.read_only_risk, "disk")
         elif room.f_bfree * room.f_frsize < LEAST_BYTES:
-            yield f"the disk of this node is full: df -h {folder}"
+            yield Risk(f"the disk of this node is full: df -h {folder}", "disk")
 
     def _written(self, durable: Durable, write: Future[None]) -> None:
         if write is not self._writing:

@@ -61,6 +61,13 @@ class Obstacle:
     """Empty in the answer of a node, and for a difference between nodes."""
     about: str = ""
     """Another node, or a device, that it concerns."""
+    item: str = ""
+    """The port, account, setting or other thing that tells it from obstacles with the same code, path and node."""
+
+    @property
+    def thing(self) -> str:
+        """What it is about. With its code, this is its identity among the results of one check."""
+        return self.item or self.path or self.about
 
     def __str__(self) -> str:
         advice = ":  ".join(filter(None, (self.remedy, self.command)))
@@ -87,6 +94,11 @@ def complete(answer: Any) -> None:
     found = tuple(map(Obstacle.of, answer.obstacles or answer.problems))
     object.__setattr__(answer, "obstacles", found)
     object.__setattr__(answer, "problems", tuple(map(str, found)))
+
+
+def names_in(accepted: str) -> list[str]:
+    """Return the codes in a value of the meta-attribute `accepted-conditions`."""
+    return accepted.replace(",", " ").split()
 
 
 def missing(user: str, kind: str, path: str) -> Obstacle:

@@ -17,7 +17,7 @@ from crm.events.availability import Kind, State
 KEPT_MS: Final = 120_000
 """Time after its end for which a gap waits to be told."""
 AFTER_A_CHANGE_MS: Final = 60_000
-"""A stop without a known reason counts as planned for so long after a change of the configuration."""
+"""A stop without a known reason counts as planned for so long after a person has changed the configuration."""
 UNSTEADY_FAULTS: Final = 3
 UNSTEADY_MS: Final = 600_000
 
@@ -32,6 +32,8 @@ class Gap:
     planned: bool = False
     certain: bool = False
     crashed: bool = False
+    found_down: bool = False
+    """Whether this member has not seen its beginning."""
 
 
 class Gaps:
@@ -45,6 +47,9 @@ class Gaps:
 
     def on_change(self, now_ms: int) -> None:
         self._changed_ms = now_ms
+
+    def follows_change(self, now_ms: int) -> bool:
+        return now_ms - self._changed_ms < AFTER_A_CHANGE_MS
 
     def see(self, part: str, sighting: Sighting, now_ms: int) -> None:
         evidence, why, loss = sighting
@@ -64,8 +69,8 @@ class Gaps:
         if was_up and fault:
             self._faults.setdefault(part, deque(maxlen=UNSTEADY_FAULTS)).append(now_ms)
         if gap is None:
-            planned = not was_up or why.kind is Kind.CHANGE or now_ms - self._changed_ms < AFTER_A_CHANGE_MS
-            gap = Gap(loss.since_ms if loss else now_ms, planned=planned)
+            planned = why.kind is Kind.CHANGE or self.follows_change(now_ms)
+            gap = Gap(loss.since_ms if loss else now_ms, planned=planned, found_down=not was_up)
         if fault and not gap.fault:
             gap = Gap(loss.since_ms if loss else now_ms, fault=fault, crashed=crashed)
         if fault or not gap.end_ms:

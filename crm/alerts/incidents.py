@@ -2,16 +2,20 @@
 
 Theory of operation. An incident has two messages: one opens it, and one closes it. Its facts only grow: it gets its
 end, and recipients get its messages. So members can merge their lists in any order, and any of them can go on where
-the DC has stopped. The last incident of a subject stays after its end. Otherwise a returning node would reopen it.
+the DC has stopped. The last incident of an identity stays after its end. Otherwise a returning node would reopen it.
 """
 
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import astuple, dataclass, replace
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
+
+from crm.health.finding import Identity
+from crm.health.row import Impact
 
 MAX_FINISHED: Final = 1000
 MAX_AGE_MS: Final = 86_400_000
@@ -19,16 +23,19 @@ MAX_AGE_MS: Final = 86_400_000
 MAX_SINGLE: Final = 6
 """If more messages wait for a recipient, it gets them as one."""
 MAX_LISTED: Final = 20
+MAX_IDS: Final = 1000
+"""The kernel limits the length of a variable."""
 
-Key = tuple[str, str]
-"""The code of a finding, and its subject."""
+_FIELDS: Final = (str, str, int, str, str, str, str, str, int, int, str, list, list, str, str, str, bool)
+_OLDER_FIELDS: Final = 13
+"""Vigil 0.4 reads only lines with so many fields. An incident that needs no others is still written in that way."""
 
 
 @dataclass(frozen=True, slots=True)
 class Incident:
     """`number` counts the incidents of one key. An empty `opening` or `closing` is not sent.
 
-    `to_open`, `to_close`: the recipients that still lack each message. `by`: the only node that can see it, if any.
+    `to_open`, `to_close`: the recipients that still lack each message. `by`: only Vigil 0.4 uses it.
     """
 
     code: str
@@ -44,10 +51,21 @@ class Incident:
     closing: str = ""
     to_open: tuple[str, ...] = ()
     to_close: tuple[str, ...] = ()
+    node: str = ""
+    condition: str = ""
+    item: str = ""
+    unrepaired: bool = False
 
     @property
-    def key(self) -> Key:
-        return self.code, self.subject
+    def key(self) -> Identity:
+        return Identity(self.code, self.subject, self.node, self.condition, self.item)
+
+    def ended(self, end_ms: int, text: str) -> Incident:
+        return replace(self, end_ms=max(end_ms, self.begin_ms), closing=text)
+
+    def superseded(self, end_ms: int) -> Incident:
+        """Return the incident with an end that nobody is told, because it goes on in another one."""
+        return replace(self.ended(end_ms, ""), to_close=())
 
 
 class Message(NamedTuple):
@@ -59,6 +77,10 @@ class Message(NamedTuple):
         return self.incident.end_ms if self.closes else self.incident.begin_ms
 
     @property
+    def state(self) -> str:
+        return "problem" if not self.closes else "closed" if self.incident.unrepaired else "resolved"
+
+    @property
     def text(self) -> str:
         return self.incident.closing if self.closes else self.incident.opening
 
@@ -67,13 +89,20 @@ class Incidents:
     """One member's list."""
 
     def __init__(self) -> None:
-        self._all: dict[Key, dict[int, Incident]] = {}
+        self._all: dict[Identity, dict[int, Incident]] = {}
 
-    def last(self, key: Key) -> Incident | None:
+    def last(self, key: Identity) -> Incident | None:
         known = self._all.get(key)
         return known[max(known)] if known else None
 
-    def current(self) -> dict[Key, Incident]:
+    def next(self, key: Identity, severity: str, text: str, remedy: str, since_ms: int) -> Incident:
+        """Return the incident that would follow the last one of an identity."""
+        last = self.last(key)
+        number, begin_ms = (last.number + 1, max(since_ms, last.end_ms)) if last else (1, since_ms)
+        found = Incident(key.code, key.subject, number, severity, text, remedy, "", "", begin_ms)
+        return replace(found, node=key.node, condition=key.condition, item=key.item)
+
+    def current(self) -> dict[Identity, Incident]:
         """Return the incidents that have not ended."""
         return {key: each for key in self._all if (each := self.last(key)) and not each.end_ms}
 
@@ -113,7 +142,8 @@ class Incidents:
 
     def encode(self) -> str:
         """Return one line of JSON for each incident. Equal lists have equal texts."""
-        return "".join(json.dumps(astuple(each)) + "\n" for each in self._each())
+        rows = map(astuple, self._each())
+        return "".join(json.dumps(row if any(row[_OLDER_FIELDS:]) else row[:_OLDER_FIELDS]) + "\n" for row in rows)
 
     def _each(self) -> list[Incident]:
         return [each for _, known in sorted(self._all.items()) for _, each in sorted(known.items())]
@@ -124,50 +154,69 @@ def decode(text: str) -> list[Incident]:
     found = []
     for line in text.split("\n"):
         with suppress(ValueError, RecursionError):
-            match json.loads(line):
-                case [
-                    str(),
-                    str(),
-                    int(),
-                    str(),
-                    str(),
-                    str(),
-                    str(),
-                    str(),
-                    int(),
-                    int(),
-                    str(),
-                    list(),
-                    list(),
-                ] as row:
-                    fields = [*row[:-2], *(tuple(map(str, names)) for names in row[-2:])]
-                    found.append(Incident(*fields))
+            row = json.loads(line)
+            if isinstance(row, list) and tuple(map(type, row)) in (_FIELDS, _FIELDS[:_OLDER_FIELDS]):
+                fields: list[Any] = [tuple(map(str, each)) if isinstance(each, list) else each for each in row]
+                found.append(Incident(*fields))
     return found
 
 
 def next_batch(messages: Sequence[Message]) -> Sequence[Message]:
     """Return the messages for the next call of an agent."""
-    return messages if len(messages) > MAX_SINGLE else messages[:1]
+    groups = _groups(messages)
+    return groups[0] if 0 < len(groups) <= MAX_SINGLE else messages
+
+
+def _groups(messages: Sequence[Message]) -> list[list[Message]]:
+    """Return the messages that share a call: those of one code and state, with the same subject or sentence."""
+    groups: list[list[Message]] = []
+    places: dict[tuple[str, ...], int] = {}
+    latest: dict[Identity, int] = {}
+    for each in messages:
+        incident = each.incident
+        kinds = [(incident.code, each.state, name) for name in (incident.subject, each.text)]
+        place = max(places.get(kind, -1) for kind in kinds)
+        if place <= latest.get(incident.key, -1):  # The messages of one identity keep their order.
+            place = len(groups)
+            groups.append([])
+        groups[place].append(each)
+        places.update(dict.fromkeys(kinds, place))
+        latest[incident.key] = place
+    return groups
 
 
 def variables(batch: Sequence[Message]) -> dict[str, str]:
     """Return the variables that tell an agent about these messages."""
-    if len(batch) == 1:
-        each, closes = batch[0]
-        about = {"code": each.code, "subject": each.subject, "severity": each.severity, "desc": batch[0].text}
-        return {**about, "state": "resolved" if closes else "problem", "remedy": "" if closes else each.remedy}
-    newest = {each.incident.key: each for each in batch}.values()
-    lasting = [each for each in newest if not each.closes]
-    lines = [each.text for each in (*lasting, *(each for each in newest if each.closes))]
-    more = [f"... and {len(lines) - MAX_LISTED} more"] if len(lines) > MAX_LISTED else []
-    return {
+    newest = {each.incident.key: each for each in batch}
+    lasting = [each for each in newest.values() if not each.closes]
+    common = {
+        "severity": "error" if any(each.incident.severity == "error" for each in batch) else "warning",
+        "findings": " ".join(key.id for key in list(newest)[:MAX_IDS]),
+        "state": "problem" if lasting else min(each.state for each in newest.values()),
+    }
+    if len(_groups(batch)) == 1:
+        steps = (step for each in lasting for step in each.incident.remedy.splitlines())
+        about = {"code": batch[0].incident.code, "subject": batch[0].incident.subject}
+        return (
+            common
+            | about
+            | {"desc": " ".join(_listed(each.text for each in batch)), "remedy": "\n".join(_listed(steps))}
+        )
+    counts = Counter(state for state, _ in {(each.state, each.text) for each in newest.values()})
+    closed = f" Closed without a repair: {counts['closed']}." if counts["closed"] else ""
+    impacts = list(Impact)
+    ordered = sorted(newest.values(), key=lambda each: (each.closes, impacts.index(each.incident.key.row.impact)))
+    return common | {
         "code": "several",
         "subject": "",
-        "severity": "error" if any(each.incident.severity == "error" for each in batch) else "warning",
-        "desc": f"New problems: {len(lasting)}. Resolved: {len(lines) - len(lasting)}.",
-        "state": "problem" if lasting else "resolved",
-        "remedy": "\n".join((*lines[:MAX_LISTED], *more, "The present state:  crm status")),
+        "desc": f"New problems: {counts['problem']}. Resolved: {counts['resolved']}.{closed}",
+        "remedy": "\n".join((*_listed(each.text for each in ordered), "The present state:  crm status")),
     }
+
+
+def _listed(texts: Iterable[str]) -> list[str]:
+    lines = list(dict.fromkeys(texts))
+    return [*lines[:MAX_LISTED], f"... and {len(lines) - MAX_LISTED} more"] if len(lines) > MAX_LISTED else lines
 
 
 def _merged(one: Incident, other: Incident) -> Incident:

@@ -4,15 +4,9 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict, dataclass
-from typing import Final
+from typing import NamedTuple
 
-SERVICE_DOWN: Final = "service-down"
-NODE_OFFLINE: Final = "node-offline"
-NODE_HELD_UP: Final = "node-held-up"
-NO_QUORUM: Final = "no-quorum"
-UNREACHABLE: Final = "service-unreachable"
-OPERATION_FAILED: Final = "operation-failed"
-ALERT_FAILED: Final = "alert-failed"
+from crm.health.finding import Identity
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +28,15 @@ class Service:
     """The services that it needs, separated by blanks."""
     needs_met_s: int | None = 0
     """Since when all of them work. None: one does not."""
+    awaited: bool = False
+    """Whether the DC waits for an operation of a part that serves clients."""
+    loss: str = ""
+    """What its last failover may have lost, and `loss_s` when that was."""
+    loss_s: int = 0
+
+    @property
+    def place(self) -> str:
+        return self.nodes if self.state == "up" else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +49,24 @@ class Problem:
     cause: str
     remedy: str = ""
     expected: bool = False
-    local: bool = False
-    """Whether only the node that has found it can see it."""
-    of_copy: bool = False
-    """Whether it says that a copy of data is missing or behind."""
-    of_spare: bool = False
-    """Whether it says that no node could take over, which such a copy explains."""
     service: str = ""
-    """The service to which such a copy belongs."""
+    """The service to which its subject belongs."""
+    node: str = ""
+    condition: str = ""
+    item: str = ""
+    absent: str = ""
+    """The nodes whose votes are missing, separated by blanks."""
+
+    @property
+    def identity(self) -> Identity:
+        return Identity(self.code, self.subject, self.node, self.condition, self.item)
+
+
+class Fate(NamedTuple):
+    """How an incident ends if its finding is gone. `unrepaired`: why it ends without a repair."""
+
+    identity: Identity
+    unrepaired: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,10 +77,14 @@ class Picture:
     problems: tuple[Problem, ...] = ()
     quorate: bool = True
     idle: bool = True
-    unseen: tuple[tuple[str, str], ...] = ()
-    """Code and subject of problems that nobody could find now, so that they do not end. The subject "" is any."""
+    fates: tuple[Fate, ...] = ()
+    """One for each open incident whose fault the cluster would see now. The others cannot end."""
     some_away: bool = False
     """Whether a node is off or in standby."""
+    some_leave: bool = False
+    """Whether a node gives up its services for a standby or a shutdown."""
+    has_older: bool = False
+    """Whether a member has Vigil 0.4 or earlier."""
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self)).encode()
@@ -77,5 +94,5 @@ class Picture:
         found = json.loads(text)
         services = tuple(Service(**each) for each in found["services"])
         problems = tuple(Problem(**each) for each in found["problems"])
-        unseen = tuple((code, subject) for code, subject in found.get("unseen", ()))
-        return cls(services, problems, found["quorate"], found["idle"], unseen, found.get("some_away", False))
+        fates = tuple(Fate(Identity(*identity), why) for identity, why in found["fates"])
+        return cls(**found | {"services": services, "problems": problems, "fates": fates})

@@ -12,6 +12,7 @@ from typing import Final, Protocol
 
 from lxml import etree
 
+from agents.conditions.obstacle import Unmet, names_in
 from crm.cib import options, xml
 from crm.cib.connections import is_remote
 from crm.cib.editor import IdIndex
@@ -150,6 +151,14 @@ FORMER: Final = {
 """Options of Pacemaker before version 2, and their replacements."""
 
 
+def _unknown_condition(word: str) -> str:
+    import difflib  # Only invalid input needs this import.
+
+    close = difflib.get_close_matches(word, list(map(str, Unmet)), 1)
+    advice = f"did you mean {close[0]}?" if close else "expected the name in the parentheses of a finding."
+    return f"accepted-conditions: {word} is no condition, and has no effect; {advice} See also: crm cluster accept"
+
+
 def _option(nvpair: etree._Element, name: str, table: dict[str, Option], findings: Findings) -> None:
     option = known(table, name)
     if option is None and name in FORMER:
@@ -167,6 +176,9 @@ def _option(nvpair: etree._Element, name: str, table: dict[str, Option], finding
     value = nvpair.get("value")
     if value is None or value.lower() in ("#default", "default"):
         return
+    for word in names_in(value) if name == "accepted-conditions" else ():
+        if word not in list(Unmet):
+            findings.warning("unknown-option", nvpair, _unknown_condition(word), "value")
     if option.type.accepts(value):
         return
     number = _LEADING_NUMBER.match(value)

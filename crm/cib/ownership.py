@@ -3,8 +3,8 @@
 Theory of operation. A file or an earlier version describes services. The configuration also holds facts about the
 present, which no such copy can know:
 
-- Grants: the accepted certificates, the maintenance windows, and a rolling update with its standby. A copy neither
-  gives nor takes them.
+- Grants: the accepted certificates and findings, the maintenance windows, and a rolling update with its standby. A copy
+  neither gives nor takes them.
 - Records: what the daemons and the agents write, such as the name of the present primary. A copy neither changes nor
   removes them. A file may bring a record that the cluster lacks, because that is how a cluster is moved. The record
   of copies ends with its resource (`crm.policy.replicas.lifetime`).
@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import certificates, nvpairs, updates, windows, xml
+from crm.cib import acceptances, certificates, nvpairs, updates, windows, xml
 from crm.cib.lenient import truthy
 from crm.cib.settings import UTILIZATION, Reader
 
@@ -58,6 +58,7 @@ _Owner = tuple[bool, str]
 
 class Kind(Enum):
     CERTIFICATE = auto()
+    ACCEPTANCE = auto()
     WINDOW = auto()
     RECORD = auto()
     UPDATE = auto()
@@ -204,6 +205,8 @@ def _kind(holder: _Element, pair: _Element) -> Kind | None:
     if holder.tag == "cluster_property_set":
         if name.startswith(certificates.PREFIX):
             return Kind.CERTIFICATE
+        if name.startswith(acceptances.PREFIX):
+            return Kind.ACCEPTANCE
         if name in OF_THE_DAEMONS or _SETS_OF_AGENTS.fullmatch(holder.get("id", "")):
             return Kind.RECORD
     elif name.startswith("master-") and re.fullmatch(r"[+-]?(\d+|INFINITY)", value):

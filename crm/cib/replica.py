@@ -192,12 +192,12 @@ class CibReplica:
     @property
     def unsaved(self) -> tuple[str, ...]:
         """For each member that cannot save the configuration: its name and the error."""
-        return tuple(message.reason for message in self.complaints)
+        return tuple(message.reason for message in self.complaints.values())
 
     @property
-    def complaints(self) -> tuple[Unsaved, ...]:
+    def complaints(self) -> dict[int, Unsaved]:
         """The last message of each member that cannot save the configuration."""
-        return tuple(message for _, message in sorted(self._requests.unsaved.items()))
+        return dict(sorted(self._requests.unsaved.items()))
 
     @property
     def lineage(self) -> Lineage:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from crm.commands import cluster, nodes, resources, switchover, values
+from crm.commands import cluster, findings, nodes, resources, switchover, values
 from crm.commands.command import Command
 from crm.commands.forms import Form
 
 
 def _declared() -> Iterator[tuple[type[Command[object]], Form]]:
-    for module in (resources, switchover, nodes, cluster, values):
+    for module in (resources, switchover, nodes, cluster, values, findings):
         for each in vars(module).values():
             if isinstance(each, type) and issubclass(each, Command) and each.__module__ == module.__name__:
                 yield from ((each, form) for form in each.forms)

@@ -20,6 +20,9 @@ from typing import TYPE_CHECKING, Final
 from agents import known
 from crm.api.errors import ApiError
 from crm.commands.goals import Goal, Want
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Health
 from crm.policy.model import Bundle, Clone, ClusterState, FailedOp, Kind, Primitive, Resource, Role
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
@@ -27,7 +30,6 @@ from crm.verbs import catching_up, hands_off, lifecycle, moves
 from crm.verbs.problems import NOT_SO, VerbError
 from crm.verbs.resources import find, find_node, state_in
 from crm.verbs.status import causes
-from crm.verbs.status.findings import Code, Finding, Health
 from crm.verbs.status.model import NONE_PROMOTED, ClusterStatus, Failure, ResourceStatus
 from crm.verbs.status.outages import culprit, failures_of, outage
 from crm.verbs.status.read import of_state

@@ -75,5 +75,8 @@ class Asking:
         lost = [url for url, problem in counted.items() if problem and self._failures[url] >= FAILURES]
         if not lost and any(problem != "" for problem in counted.values()):
             return None
-        obstacles = [Obstacle(Unmet.NO_ANSWER, f"{_shown(url)}: {counted[url]}", about=home) for url in lost]
+        obstacles = [
+            Obstacle(Unmet.NO_ANSWER, f"{_shown(url)}: {counted[url]}", about=home, item=str(urlsplit(url).port))
+            for url in lost
+        ]
         return Result(obstacles, answered=[_shown(url) for url in good if url in self.proven])

@@ -122,7 +122,7 @@ class Rounds:
         if result is None or entry.is_spoiled:
             return
         entry.occasion = entry.begun_for
-        found = frozenset((each.code, each.path, each.about) for each in result.obstacles)
+        found = frozenset((each.code, each.thing, each.about) for each in result.obstacles)
         is_new, entry.suspected = not found <= entry.suspected, found
         if found:
             entry.pause_ms = self.quick_ms if is_new else min(2 * entry.pause_ms, max(self.round_ms, LEAST_ROUND_MS))

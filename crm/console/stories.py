@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from crm.console import plain_events
 from crm.events import words
+from crm.health.row import Health
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Health
 from crm.verbs.status.given_reason import reason_in
 from crm.verbs.status.model import ClusterStatus, ResourceStatus
 from crm.verbs.status.services import MAX_NAMED, everything, health, leaves, names_of, services

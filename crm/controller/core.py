@@ -214,6 +214,10 @@ class Controller:
         """Return the facts that each member of this view has sent about itself, by node id."""
         return {} if self._joining.join is None else self._joining.join.facts
 
+    def refused(self) -> Mapping[int, str]:
+        """Return why members are not taken in, by node id."""
+        return self._joining.refused
+
     def crashing(self, now_ms: int) -> frozenset[int]:
         """Return the ids of the other nodes whose crm keeps crashing."""
         return self._memory.crashes.looping(now_ms)

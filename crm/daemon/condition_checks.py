@@ -24,7 +24,8 @@ from agents.conditions.check import Check, Result, Topic, stamps
 from agents.environment import base_environment
 from agents.paths import AgentPaths
 from agents.process import run_process
-from crm.api.errors import ApiError
+from crm.api.errors import BAD_REQUEST, ApiError
+from crm.api.server import Call
 from crm.cib import updates, xml
 from crm.conditions import demands
 from crm.conditions.board import rows_of
@@ -47,6 +48,7 @@ PATIENCE_S: Final = 0.1
 """Time after which the next quick check begins beside one that has not ended."""
 _PROGRAMS: Final = {"agents.inspections": INSPECTED, "crm.shell.cluster.own_checks": RARE}
 _POST: Final = "conditions.post"
+_REPEAT: Final = "checks.repeat"
 
 _log = logging.getLogger("vigil.conditions")
 
@@ -65,6 +67,8 @@ class ConditionChecks:
         self._stamped_ms = self._shared_ms = 0
         self._has_news = False
         node.peers.handler(_POST, self._on_post)
+        node.peers.handler(_REPEAT, self._on_repeat)
+        node.api.method(_REPEAT, self.repeat)
 
     def start(self) -> None:
         self._tasks.start(self._run())
@@ -77,6 +81,21 @@ class ConditionChecks:
             self._rounds.on_operation(record["resource"].partition(":")[0], now_ms())
         elif record["event"] == "view":
             self._node.conditions.keep(self._members().values())
+
+    async def repeat(self, call: Call) -> dict[str, Any]:
+        """Repeat a rare check now, because a client has had another result. Only the DC checks the fencing."""
+        call.only("kind")
+        if (kind := call.need_text("kind")) not in RARE:
+            raise ApiError(BAD_REQUEST, f"kind: expected {' or '.join(RARE)}")
+        dc = self._node.controller.dc
+        if kind == Topic.FENCING and dc not in (None, self._node.settings.node_id):
+            await self._post(dc or 0, _REPEAT, {"kind": kind})
+        await self._on_repeat({"kind": kind})
+        return {}
+
+    async def _on_repeat(self, params: dict[str, Any]) -> None:
+        if entry := self._rounds.entries.get((params["kind"], "")):
+            entry.due_ms = now_ms()
 
     def _members(self) -> dict[int, str]:
         view = self._node.controller.view
@@ -214,12 +233,12 @@ class ConditionChecks:
             self._has_news, rows = False, rows_of(self._rounds, now_ms())
             self._node.conditions.post(self._me, rows, now_ms())
             for member in self._members().keys() - {self._node.settings.node_id}:
-                self._tasks.start(self._post(member, {"member": self._me, "rows": rows}))
+                self._tasks.start(self._post(member, _POST, {"member": self._me, "rows": rows}))
 
-    async def _post(self, member: int, params: dict[str, Any]) -> None:
+    async def _post(self, member: int, method: str, params: dict[str, Any]) -> None:
         with suppress(ApiError, TimeoutError):  # It has an earlier version, or gets the next post.
             async with asyncio.timeout(PEER_LIMIT_S):
-                await self._node.peers.call(member, _POST, params)
+                await self._node.peers.call(member, method, params)
 
     async def _on_post(self, params: dict[str, Any]) -> None:
         self._node.conditions.post(params["member"], params["rows"], now_ms())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 from crm.cib.replica import Changed
 from crm.daemon.group import Observation
@@ -12,6 +13,8 @@ from messaging.types import PeerBack, PeerDeaf, PeerLate, RisksChanged, View
 
 NameOf = Callable[[int], str]
 """Function that returns the name of a node for its id."""
+AUTOMATIC: Final = "the cluster"
+"""The author of a change that nobody has ordered."""
 
 
 def record_observation(journal: Journal, event: Observation, view: View | None, name_of: NameOf) -> None:
@@ -49,7 +52,7 @@ def record_change(journal: Journal, changed: Changed, name_of: NameOf) -> str:
     fields = {
         "version": str(changed.version),
         "sections": sorted(changed.sections),
-        "by": stamp.get("update-client") or ("the cluster" if changed.automatic else "a client"),
+        "by": stamp.get("update-client") or (AUTOMATIC if changed.automatic else "a client"),
         "on": stamp.get("update-origin") or name_of(changed.origin),
     }
     if user := stamp.get("update-user"):

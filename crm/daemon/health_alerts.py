@@ -23,16 +23,21 @@ from crm.alerts.configuration import Call, Kind
 from crm.alerts.gaps import Gaps
 from crm.alerts.incidents import Incidents, Message
 from crm.alerts.narrator import Narrator
-from crm.alerts.picture import NO_QUORUM, NODE_HELD_UP, Picture
+from crm.alerts.picture import Picture
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.availability.record import FOLDER as AVAILABILITY
 from crm.availability.witness import Sighting
 from crm.cib import xml
 from crm.daemon import clock
 from crm.daemon.alerting import Alerting
+from crm.daemon.event_records import AUTOMATIC
+from crm.daemon.eventlog import EventLog
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node import Node
 from crm.daemon.tasks import Tasks
+from crm.events.select import Selection
+from crm.health.codes import Code
 from messaging.durable import write_atomically
 from messaging.types import View
 
@@ -50,15 +55,23 @@ _DELIVER: Final = "alerts.deliver"
 _log = logging.getLogger("vigil.alerts")
 
 
+def _is_by_a_person(change: Mapping[str, Any]) -> bool:
+    """Return whether a change of the CIB is an order. The DC and the keepers also write after an accident."""
+    return change["by"] != AUTOMATIC and not change["by"].startswith("ocf:")
+
+
 class HealthAlerts:
     """One member's part. `on_record` is a listener of the journal, `on_sighting` one of the availability record."""
 
-    def __init__(self, node: Node, alerting: Alerting) -> None:
+    def __init__(self, node: Node, alerting: Alerting, log: EventLog) -> None:
+        self._events: EventLog | None = log
         self._node = node
         self._alerting = alerting
         self._overview = ClusterMethods(node).overview
         self._incidents, self._gaps = Incidents(), Gaps()
-        self._narrator = Narrator(node.settings.node_name, self._incidents, self._gaps)
+        self._narrator = Narrator(self._incidents, self._gaps)
+        # A member that starts for the first time has had no accident either.
+        self._narrator.work.was_shut_down = not (node.settings.state_dir / AVAILABILITY).exists()
         self._tasks = Tasks(lambda error: _log.error("internal error in alerts: %r", error, exc_info=error))
         self._speaker: asyncio.Task[None] | None = None
         self._couriers: dict[str, asyncio.Task[None]] = {}
@@ -79,13 +92,15 @@ class HealthAlerts:
 
     def on_record(self, record: Mapping[str, Any]) -> None:
         match record["event"]:
-            case "cib_changed":
+            case "cib_changed" if _is_by_a_person(record):
                 self._gaps.on_change(record["time_ms"])
             case "peer_lost":
-                self._narrator.lost[record["peer"]] = record["time_ms"]
+                self._narrator.work.lost[record["peer"]] = record["time_ms"]
+            case "fenced" | "fencing_known" if record["action"] != "on":
+                self._narrator.work.on_fenced(record["target"], record["time_ms"])
             case "view":
                 for name in record["joined"]:
-                    self._narrator.on_join(name, record["time_ms"])
+                    self._narrator.work.on_join(name, record["time_ms"])
         self._stirred.set()
         if (self._speaker is None or self._speaker.done()) and self._speaks():
             self._speaker = self._tasks.start(self._speak())
@@ -104,6 +119,7 @@ class HealthAlerts:
     # --- judging -----------------------------------------------------------------------------------------------------
 
     async def _speak(self) -> None:
+        await self._recall_last_run()
         pause_s = CALM_S
         while self._speaks():
             await asyncio.sleep(pause_s)
@@ -111,13 +127,22 @@ class HealthAlerts:
             began_ms, wait_s = clock.now_ms(), 0.0
             with suppress(ApiError, TimeoutError):  # The members are changing.
                 if await self._judge():
-                    due_ms = self._narrator.due_ms
+                    due_ms = self._narrator.timers.due_ms
                     wait_s = LOOK_S if due_ms is None else min(LOOK_S, (due_ms - clock.epoch_ms()) / 1000 - CALM_S)
             pause_s = min(LOOK_S / 3, max(CALM_S, REST * (clock.now_ms() - began_ms) / 1000))
             with suppress(TimeoutError):
                 async with asyncio.timeout(wait_s):
                     await self._stirred.wait()
         self._narrator.pause()
+
+    async def _recall_last_run(self) -> None:
+        """Find out, once, whether this member was shut down cleanly."""
+        log, self._events = self._events, None
+        if log is not None:
+            with suppress(OSError):  # also a timeout
+                async with asyncio.timeout(PEER_LIMIT_S):
+                    last = await log.read(Selection(kinds=frozenset(("crm_started", "leaving"))), 2)
+                self._narrator.work.was_shut_down |= any(each["event"] == "leaving" for each in last)
 
     async def _judge(self) -> bool:
         """Bring the incidents up to date, and begin their delivery. Return False if that is not possible now."""
@@ -128,6 +153,7 @@ class HealthAlerts:
         now_ms, version, about = clock.epoch_ms(), node.cib.version, await self._overview()
         document = await node.cib.reader.read(xml.to_bytes)
         about["busy"] |= node.cib.version != version
+        about["incidents"] = list(self._incidents.current())
         answer = await node.policy.survey(document + b"\0" + json.dumps(about).encode(), now_ms // 1000)
         if answer is None or node.controller.view is not view:
             return False
@@ -147,9 +173,9 @@ class HealthAlerts:
     def _owed(self, name: str) -> list[Message]:
         """Return a recipient's messages. Without quorum, other members may be delivering the earlier ones."""
         view, messages = self._node.controller.view, self._incidents.owed().get(name, [])
-        cut_off = any(code == NO_QUORUM and subject for code, subject in self._incidents.current())
+        cut_off = any(key.code == Code.NO_QUORUM and key.subject for key in self._incidents.current())
         if cut_off and not (view is not None and view.quorate):
-            return [each for each in messages if each.incident.code in (NO_QUORUM, NODE_HELD_UP)]
+            return [each for each in messages if each.incident.key.row.without_quorum]
         return messages
 
     async def _deliver_all(self, name: str) -> None:
@@ -167,8 +193,11 @@ class HealthAlerts:
         if await self._deliver_here(name):
             return True
         for member in self._others():
+            owed = self._owed(name)
             if self._speaks() and await self._ask(member, _DELIVER, {"recipient": name}):
-                return True
+                await self._exchange()
+                if self._owed(name) != owed:  # A member with Vigil 0.4 does not know all incidents.
+                    return True
         return False
 
     async def _on_deliver(self, params: dict[str, Any]) -> bool:

@@ -76,6 +76,7 @@ def main(argv: list[str] | None = None) -> int:
         node.journal.listeners.append(lambda record: heap.worked() if record["event"] in _BURSTS else None)
         commands = asyncio.create_task(serve_commands(settings.run_dir))
         releases = asyncio.create_task(node.releases.remember())
+        facts = asyncio.create_task(node.member_facts.watch())
         observers = Observers(node)
         await observers.start()
         gc.collect()
@@ -86,6 +87,7 @@ def main(argv: list[str] | None = None) -> int:
         finally:
             commands.cancel()
             releases.cancel()
+            facts.cancel()
             await observers.close()
 
     return asyncio.run(serve())

@@ -63,8 +63,7 @@ _JUDGED: Final = (
     "fencing",
     "cib",
     "unanswered",
-    "silent_links",
-    "crashing",
+    "member_facts",
     "measurements",
     "alert_failures",
 )

@@ -57,6 +57,7 @@ from crm.daemon.fencing.host import NodeHost
 from crm.daemon.fencing.requests import Fencing
 from crm.daemon.group import Group, Observation, Topic
 from crm.daemon.journal import Journal
+from crm.daemon.member_facts import MemberFacts
 from crm.daemon.member_releases import MemberReleases
 from crm.daemon.peers import Peers
 from crm.daemon.policy_client import PolicyClient
@@ -94,7 +95,7 @@ class Node:
         """Set when the executor knows what the previous crm has left running."""
         self.group = Group(self.surroundings, self.journal, self._tasks, self)
         self.releases = MemberReleases(self)
-        self.peers = Peers(partial(self.group.send, Topic.PEER))
+        self.peers: Peers = Peers(partial(self.group.send, Topic.PEER))
         self.remotes = Remotes(self)
         self.executing = self._new_executor()
         self.cib = self._new_replica()
@@ -112,6 +113,7 @@ class Node:
         )
         self.fencing = Fencing(self.executing.runner, self.peers, NodeHost(self))
         self.conditions = Board()
+        self.member_facts = MemberFacts(self)
         self.hub = Hub()
         self.journal.listeners.append(self.hub.publish)
         self.api = ApiServer(

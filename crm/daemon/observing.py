@@ -54,7 +54,7 @@ class Observers:
         self._server = None if settings.metrics is None else Server(self.metrics.page, *settings.metrics)
         node.api.method("metrics", self.metrics_page)
         node.surroundings.before_end.append(self.log.last_words)
-        self._health = HealthAlerts(node, self.alerting)
+        self._health = HealthAlerts(node, self.alerting, self.log)
         node.journal.listeners += [self._health.on_record, AlertChecks(node, self.alerting).on_record]
         self._availability = Recorder(node, self._health.on_sighting)
         self._conditions = ConditionChecks(node, self._availability)

@@ -101,7 +101,7 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
             "wrong_devices": node.fencing.questions.described(),
         },
         "cib": {
-            "kept_aside": [[str(path), why] for path, why in node.cib.store.kept_aside()],
+            "kept_aside": node.member_facts.kept_aside,
             "reports": [[str(item.severity), f"{item.element}: {item.message}"] for item in node.cib.reports],
             "without": list(controller.without_cib()),
             "folder": str(node.cib.store.folder),

@@ -205,9 +205,12 @@ def survey(question: bytes, epoch_s: int, documents: Documents) -> tuple[int, by
     """Return a `crm.alerts.picture.Picture`. The question has the CIB, a zero byte and the daemon's status."""
     try:
         from crm.alerts.survey import picture_of
+        from crm.health.finding import Identity
 
         cib, _, overview = question.partition(b"\0")
-        return OK, picture_of(documents.read(cib), json.loads(overview), epoch_s).encode()
+        about = json.loads(overview)
+        told = [Identity(*each) for each in about.get("incidents", ())]
+        return OK, picture_of(documents.read(cib), about, epoch_s, told).encode()
     except Exception as error:
         return _failed(error)
 

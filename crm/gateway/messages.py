@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
 from typing import Any
 
 from crm.events import words
@@ -23,7 +22,7 @@ def status(found: ClusterStatus, tickets: Sequence[Ticket]) -> pb.Status:
         activity=found.activity,
         version=found.version,
         health=found.verdict.health,
-        findings=[pb.Finding(**asdict(each)) for each in found.verdict.findings],
+        findings=[pb.Finding(**each.to_json()) for each in found.verdict.findings],
         notices=[pb.Notice(level=each.level, text=each.text, hint=each.hint) for each in found.notices],
         nodes=[pb.Node(name=each.name, id=each.id, state=each.state, notes=each.notes) for each in found.nodes],
         resources=map(_resource, found.resources),

@@ -7,10 +7,10 @@ from typing import Any
 
 from lxml import etree
 
+from crm.health.row import Health
 from crm.metrics import pacemaker, services
 from crm.metrics.exposition import Family, gauge
 from crm.policy.state import unpack
-from crm.verbs.status.findings import Health
 from crm.verbs.status.read import of_state
 from crm.verbs.tickets import tickets_in
 
@@ -27,6 +27,9 @@ def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, e
     findings = gauge("vigil_finding", "1 for each finding of the verdict of health")
     for code, severity, subject in dict.fromkeys((each.code, each.severity, each.subject) for each in verdict.findings):
         findings.add(1, code=code, severity=severity, subject=subject)
+    faults = gauge("vigil_fault", "1 for each warning or error, with its whole identity; 0 if it is accepted")
+    for identity, fault in {each.identity: each for each in verdict.findings if each.is_fault}.items():
+        faults.add(int(not fault.accepted), **identity._asdict(), id=fault.id, impact=fault.impact)
     ages = gauge("vigil_check_age_seconds", "The age of the last result of each check of conditions")
     for check in (check for check in status.checks if check.state != "pending"):
         ages.add(check.age_s, node=check.node, kind=check.kind, subject=check.subject)
@@ -37,5 +40,6 @@ def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, e
         *services.of_standbys(status.standbys, epoch_s),
         ages,
         findings,
+        faults,
         health,
     ]

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from crm.health.row import Health
 from crm.policy.model import ClusterState, Primitive
 from crm.rehearsal.play import Stage
 from crm.rehearsal.votes import Votes
-from crm.verbs.status.findings import Code
 from crm.verbs.status.read import of_state
+from crm.verbs.status.services import health, services
 
 
 def services_down(present: ClusterState, idle: ClusterState) -> tuple[str, ...]:
@@ -17,14 +18,12 @@ def services_down(present: ClusterState, idle: ClusterState) -> tuple[str, ...]:
     A service that is down after a failure counts even if it is about to start. The next attempt may fail as well.
     """
     failing = {rsc.outermost.id for rsc in present.all_resources if isinstance(rsc, Primitive) and rsc.fail_counts}
-    retried = _subjects(present, Code.SERVICE_DOWN, Code.SERVICE_CHANGING) & failing if failing else set()
-    return tuple(sorted(_subjects(idle, Code.SERVICE_DOWN) | retried))
+    retried = _subjects(present, Health.DOWN, Health.BUSY) & failing if failing else set()
+    return tuple(sorted(_subjects(idle, Health.DOWN) | retried))
 
 
-def _subjects(state: ClusterState, *codes: Code) -> set[str]:
-    return {
-        each.subject for each in of_state(state, state.cib, None, causes=False).verdict.findings if each.code in codes
-    }
+def _subjects(state: ClusterState, *wanted: Health) -> set[str]:
+    return {each.id for each in services(of_state(state, state.cib, None, causes=False)) if health(each) in wanted}
 
 
 def handicaps(state: ClusterState, start: Stage, votes: Votes) -> Iterator[str]:

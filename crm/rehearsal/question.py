@@ -8,6 +8,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from agents.known import FOLDERS
+from crm.cib import acceptances
+from crm.health.finding import worst_first
+from crm.health.row import Level
 from crm.policy.replicas import folders
 from crm.rehearsal import assumed
 from crm.rehearsal.play import Times, recorded
@@ -17,7 +20,6 @@ from crm.verbs import quorum, replication
 from crm.verbs.fence_survey import survey
 from crm.verbs.resources import state_in, state_of
 from crm.verbs.status import conditions
-from crm.verbs.status.findings import Level
 from crm.verbs.target import read
 from crm.verbs.unmet import Results
 
@@ -55,7 +57,9 @@ def _apply_conditions(cib: _Element, about: Mapping[str, Any]) -> tuple[str, ...
         return ()
     state = state_in(cib)
     results = Results(state, about)
-    texts = tuple(each.text for each in conditions.read(results) if each.level is not Level.NOTICE)
+    accepted = acceptances.read(cib, state.now)
+    unmet = (each for each in worst_first(conditions.read(results)) if each.severity is not Level.NOTICE)
+    texts = tuple(dict.fromkeys(each.cause for each in unmet if not (each.is_acceptable and each.id in accepted)))
     barred = {(each.check.node, each.check.subject) for each in results.found() if each.bars_takeover}
     for node in sorted({node for node, _ in barred}):
         assumed.agents_are_missing(cib, node, sorted(name for place, name in barred if place == node), state.now)

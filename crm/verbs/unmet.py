@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from agents.conditions import comparing
 from agents.conditions.check import SCRIPTS, Result, Topic, lacks_network
-from agents.conditions.obstacle import Obstacle, Unmet, missing
+from agents.conditions.obstacle import Obstacle, Unmet, missing, names_in
 from crm.policy import parts
 from crm.policy.model import INFINITY, ClusterState, Primitive
 
@@ -41,6 +41,10 @@ class Checked:
     answered: tuple[str, ...] = ()
 
     @property
+    def has_result(self) -> bool:
+        return self.state not in ("pending", "unknown")
+
+    @property
     def lacks_room(self) -> bool:
         return self.kind == Topic.ROOM and self.state == "unmet"
 
@@ -52,6 +56,8 @@ class Found:
     check: Checked
     obstacle: Obstacle
     bars_takeover: bool = False
+    is_accepted: bool = False
+    """Whether the meta-attribute `accepted-conditions` names it."""
 
 
 class Results:
@@ -72,7 +78,21 @@ class Results:
         owners, tops = parts.owners(self._state.cib), (self._instances[each][0].outermost.id for each in names)
         return list(dict.fromkeys(owners.get(top, top) for top in tops))
 
+    def is_known(self, subject: str, node: str) -> bool:
+        """Return whether all checks of a primitive on a node have results that count."""
+        own = [
+            each for each in self.checks if (each.subject, each.node) == (subject, node) and each.kind != Topic.CLIENT
+        ]
+        return bool(own) and all(each.has_result and self._is_relied_on(each) for each in own)
+
+    def names(self, check: Checked, thing: str) -> bool:
+        """Return whether a check has an obstacle about something, and it does not count."""
+        return any(each.thing == thing for each in self._results[check].obstacles) and not self._is_relied_on(check)
+
     def found(self) -> Iterator[Found]:
+        return (each for each in self.with_accepted() if not each.is_accepted)
+
+    def with_accepted(self) -> Iterator[Found]:
         alike: dict[tuple[str, str], list[Checked]] = {}
         for check in (each for each in self.checks if each.state in ("met", "unmet")):
             alike.setdefault((check.kind, check.subject), []).append(check)
@@ -82,7 +102,12 @@ class Results:
                 for check, each in self._obstacles(counted):
                     if self._counts(check, each):
                         spare = bool(check.subject) and not self._runs(check.subject, check.node)
-                        yield Found(check, each, spare and each.code in _PREVENT_A_START)
+                        yield Found(
+                            check,
+                            each,
+                            spare and each.code in _PREVENT_A_START,
+                            each.code in self._accepted(check.subject),
+                        )
 
     def _obstacles(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, Obstacle]]:
         files = {each.node: self._results[each].files for each in checks}
@@ -94,27 +119,31 @@ class Results:
         if len(checks) > 1:
             oldest = replace(max(checks, key=lambda each: each.age_s), node="")
             for name, values in comparing.differences({each.node: self._results[each].shared for each in checks}):
-                yield oldest, Obstacle(Unmet.NODES_DIFFER, f"{name} differs: {values}", "make it equal on all nodes")
+                yield (
+                    oldest,
+                    Obstacle(Unmet.NODES_DIFFER, f"{name} differs: {values}", "make it equal on all nodes", item=name),
+                )
             for path, _ in comparing.differences(files):
                 cause = f"{path} differs between the nodes"
                 # Settings may differ on purpose. With another script, a failover starts another release.
                 code = Unmet.NODES_DIFFER if path.endswith(SCRIPTS) else Unmet.FILES_DIFFER
                 yield oldest, Obstacle(code, cause, "to compare", f"crm cluster diff {path}", path)
 
+    def _accepted(self, name: str) -> list[str]:
+        return names_in(self._instances[name][0].meta.get("accepted-conditions", "")) if name else []
+
     def _counts(self, check: Checked, obstacle: Obstacle) -> bool:
         name = check.subject
         if not name:
             return True
-        if obstacle.code in self._instances[name][0].meta.get("accepted-conditions", "").replace(",", " ").split():
-            return False
         if obstacle.code is Unmet.NO_ANSWER:
             own = (found for each, found in self._results.items() if (each.node, each.subject) == (check.node, name))
             return self._runs(name, obstacle.about) and not any(map(lacks_network, own))
         if obstacle.code is Unmet.PORT_TAKEN:
             return not self._runs(name, check.node)
         if obstacle.code is Unmet.NOT_SHARED:
-            return sum(self._may_run(name, node.name) for node in self._state.nodes) > 1
-        return not obstacle.about or self._may_run(name, obstacle.about)
+            return sum(self.may_run(name, node.name) for node in self._state.nodes) > 1
+        return not obstacle.about or self.may_run(name, obstacle.about)
 
     def _is_relied_on(self, check: Checked) -> bool:
         if not check.subject:
@@ -125,12 +154,12 @@ class Results:
         if all(each.maintenance for each in alike):
             return False
         is_worked_on = self._state.nodes_by_name[check.node.lower()].maintenance
-        return check.kind == Topic.CLIENT or (not is_worked_on and self._may_run(check.subject, check.node))
+        return check.kind == Topic.CLIENT or (not is_worked_on and self.may_run(check.subject, check.node))
 
     def _runs(self, name: str, node: str) -> bool:
         return any(place.name == node for each in self._instances[name] for place in each.active_nodes)
 
-    def _may_run(self, name: str, node: str) -> bool:
+    def may_run(self, name: str, node: str) -> bool:
         needed = self._with_primaries(self._instances[name][0])
         return self._runs(name, node) or all(self._hosts.of(each.config_id, [node]) for each in needed)
 

@@ -203,7 +203,7 @@ def _about_data(found: _Explained) -> Iterator[str]:
         if numbers.get(data.clone.id) != numbers.get(found.rsc.outermost.id):
             continue
         for notice in bans(data):
-            yield from (Step(notice.text), notice.hint)
+            yield from (Step(notice.cause), notice.remedy)
         if data.agent == records.FOLDERS:
             if reason := folders.without_source(data):
                 yield from (Step(f"{data.clone.id}: {reason}."), folders.choice(data))
@@ -228,7 +228,7 @@ def _without_command(question: _Question, found: _Explained) -> Answer:
     """Return the answer for a resource that runs as requested, or that the cluster is going to start."""
     facts, hints = found.lines(), found.repairs(question.about) if broken(found.rsc) else ()
     if question.node is None and (lonely := spare.of_service(found.state, found.rsc)) is not None:
-        hints = (*hints, Step(lonely.text), *lonely.hint.splitlines())
+        hints = (*hints, Step(lonely.cause), *lonely.remedy.splitlines())
     due = next((leaf for leaf in found.rsc.leaves() if found.explanation.to_start(leaf)), None)
     if due is not None and question.about:
         if (question.about.get("controller") or {}).get("state") != "S_IDLE":

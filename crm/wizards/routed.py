@@ -15,10 +15,10 @@ from agents.routing import model
 from crm.cib import addresses, claims
 from crm.cib.settings import Reader
 from crm.commands.values import SetValue
+from crm.health.codes import Code
 from crm.verbs import secrets
 from crm.verbs.resources import state_in
 from crm.verbs.status import routes
-from crm.verbs.status.findings import Code
 from crm.wizards.recipes import WizardError
 
 if TYPE_CHECKING:
@@ -86,10 +86,10 @@ def lacking(cib: _Element, name: str) -> str:
                 text = f"{resource} is configured, but did not start on {node.name}: {reason!s}"
                 raise WizardError(f"{text}. After the repair:  crm resource cleanup {resource}")
     notices = list(routes.read(state))
-    own = [each for each in notices if name in each.about]
+    own = [each for each in notices if each.subject == name]
     bad = [each for each in notices if each.code is Code.ROUTER_SESSION_DOWN]
     bad = bad or [each for each in own if each.code is not Code.ROUTE_ANNOUNCED]
-    return " ".join(each.text for each in bad) if own else f"{name} has not started (crm why {name})."
+    return " ".join(dict.fromkeys(each.cause for each in bad)) if own else f"{name} has not started (crm why {name})."
 
 
 def _of_type(settings: Reader, within: _Element, agent: known.Row) -> Iterator[_Element]:

@@ -24,7 +24,7 @@ REVIEW = (
     "crm.commands.outcome",
 )
 """What judges a command. It rehearses, so it lies above the status, whose remedies are commands."""
-CLIENT = ("crm.commands", "crm.verbs.status", *REVIEW)
+CLIENT = ("crm.commands", "crm.verbs.status", "crm.health", *REVIEW)
 FOR_ALL = {"agents.conditions.obstacle", "crm.releases", "crm.version", "agents.known"}
 """Plain data that every part may read."""
 
@@ -120,8 +120,17 @@ ALLOWED: dict[str, set[str]] = {
     "crm.events": set(),
     "crm.availability": {"agents.replicated.record", "crm.cib", "crm.controller", "crm.events", "crm.policy"},
     "crm.warm": {"agents.dataclass_cache", "agents.output", "agents.weight"},
-    "crm.alerts": {"agents.exit_codes", "crm.availability", "crm.cib", "crm.events", "crm.policy", "crm.verbs.status"},
-    "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs", "crm.verbs.status"},
+    "crm.alerts": {
+        "agents.exit_codes",
+        "crm.availability",
+        "crm.cib",
+        "crm.events",
+        "crm.policy",
+        "crm.verbs",
+        "crm.verbs.status",
+        "crm.health",
+    },
+    "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs", "crm.verbs.status", "crm.health"},
     "crm.policy": {
         "agents.routing.model",
         "crm.cib",
@@ -130,8 +139,17 @@ ALLOWED: dict[str, set[str]] = {
         "agents.durations",
         "agents.exit_codes",
     },
+    "crm.health": {"crm.verbs.status"},
     "crm.interlock": set(),
-    "crm.rehearsal": {"crm.cib", "crm.controller", "crm.policy", "crm.verbs", "crm.verbs.status", "messaging"},
+    "crm.rehearsal": {
+        "crm.cib",
+        "crm.controller",
+        "crm.policy",
+        "crm.verbs",
+        "crm.verbs.status",
+        "crm.health",
+        "messaging",
+    },
     "crm.controller": {"crm.attributes", "crm.cib", "crm.policy", "crm.events", "crm.interlock", "messaging"},
     "crm.executor": {"crm.cib", "agents", "agents.syscalls"},
     "crm.attributes": {"crm.cib"},
@@ -145,7 +163,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.node_steps": {"agents", "agents.application.facts", "crm.api"},
     "crm.daemon": {
-        "crm.conditions",
+        *("crm.conditions", "crm.health"),
         "crm.node_steps",
         "agents.application.facts",
         "agents.preparation.job",
@@ -187,6 +205,7 @@ ALLOWED: dict[str, set[str]] = {
         "messaging",
     },
     "crm.verbs.status": {
+        "crm.health",
         "agents.folders.words",
         "agents.replicated.record",
         "agents.routing.model",
@@ -201,7 +220,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.why": {
         *("agents", "crm.api", "crm.cib", "crm.commands", "crm.events", "crm.policy", "crm.rehearsal"),
-        *("crm.verbs", "crm.verbs.status"),
+        *("crm.verbs", "crm.verbs.status", "crm.health"),
     },
     "crm.editing.review": {
         *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.rehearsal", "crm.verbs"),
@@ -228,7 +247,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.wizards": {
         "crm.work",
         *("agents.replicated", "agents.replicated.record", "agents.preparation.job", "crm.editing.review"),
-        *("agents", "agents.routing.model", "crm.commands", "crm.verbs.status"),
+        *("agents", "agents.routing.model", "crm.commands", "crm.verbs.status", "crm.health"),
         *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"),
     },
     "crm.tools": {

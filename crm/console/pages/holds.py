@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from crm.console.changes import Changes
 from crm.console.deeds import CLUSTER, end_of, subject
+from crm.health.codes import Code
 from crm.verbs.lifecycle import RESTART
-from crm.verbs.status.findings import Code
 from crm.verbs.status.services import everything
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def in_effect(
 
 
 def all_in_maintenance(status: ClusterStatus) -> bool:
-    return any(each.code is Code.MAINTENANCE_MODE for each in status.notices)
+    return any(each.code is Code.MAINTENANCE_MODE for each in status.found)
 
 
 def _maintenance(snapshot: Snapshot) -> Iterator[Hold]:

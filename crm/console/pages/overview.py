@@ -11,8 +11,10 @@ from crm.commands.nodes import Online
 from crm.commands.resources import start
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Health
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Code, Finding, Health
 from crm.verbs.status.headline import Headline
 from crm.verbs.status.remedy import Step
 from crm.verbs.status.services import FENCING, MAX_NAMED, everything, health, leaves
@@ -43,7 +45,6 @@ MAX_STOPPED: Final = 3
 """Maximum number of stopped resources with a button on the overview. Others have it on their own page."""
 MAX_FINDINGS: Final = 12
 """Maximum number of findings below the headline. The others are counted."""
-_ELSEWHERE: Final = frozenset((Code.SERVICE_CHANGING, Code.SERVICE_DISABLED, Code.FENCE_DEVICE_DISABLED))
 
 
 def lately(status: ClusterStatus) -> tuple[Fencing, ...]:
@@ -73,7 +74,7 @@ def out_of_service(status: ClusterStatus) -> list[Step]:
 
 def further(status: ClusterStatus, head: Headline) -> list[Finding]:
     """Return the findings that neither the headline nor `out_of_service` shows, one for each cause."""
-    findings = [each for each in judge(status).findings if each.code not in _ELSEWHERE]
+    findings = [each for each in judge(status).findings if each.accepted or not each.row.own_display]
     down = {each.subject for each in findings if each.code is Code.SERVICE_DOWN}
     # The card of a service that is down has the errors of its parts, and the grid shows what is down with it.
     told = {part.id for top in status.resources if down & {top.id, top.part_of} for part in everything([top])}
@@ -84,24 +85,25 @@ def further(status: ClusterStatus, head: Headline) -> list[Finding]:
         text = each.cause.rstrip(".")
         if head.reason and (head.reason in text or text in head.reason):
             continue
-        if each.code is Code.SERVICE_DOWN and each.subject not in covered:
-            alike.setdefault((each.code, text.partition(": ")[2] or text), []).append(each)
-        elif each.code is Code.OPERATION_FAILED and each.subject not in told:
-            alike.setdefault((each.code, each.subject, each.severity, text.partition(": ")[2]), []).append(each)
-        elif each.code not in (Code.SERVICE_DOWN, Code.OPERATION_FAILED):
+        if each.code is Code.SERVICE_DOWN:
+            if each.subject not in covered:
+                alike.setdefault((each.code, text.partition(": ")[2] or text), []).append(each)
+        elif each.code is Code.OPERATION_FAILED:
+            if each.subject not in told:
+                alike.setdefault((each.code, each.subject, each.severity, text.partition(": ")[2]), []).append(each)
+        else:
             alike.setdefault((text,), [each])
-    return [_as_one(status, same) for same in alike.values()]
+    return [_as_one(same) for same in alike.values()]
 
 
-def _as_one(status: ClusterStatus, same: Sequence[Finding]) -> Finding:
+def _as_one(same: Sequence[Finding]) -> Finding:
     """Return one finding for services that are down for the same reason, or for the same failure on several nodes."""
     first, reason = same[0], same[0].cause.partition(": ")[2]
     if len(same) == 1:
         return first
     if first.code is Code.SERVICE_DOWN:
         return replace(first, cause=f"{listed([each.subject for each in same], MAX_NAMED)} are down: {reason}")
-    failed = (each for each in status.failures if each.resource == first.subject)
-    nodes = {each.node for each in failed if any(f" on {each.node}: " in one.cause for one in same)}
+    nodes = {each.node for each in same}
     return replace(first, cause=f"{first.subject} failed on {listed(sorted(nodes), MAX_NAMED)}: {reason}")
 
 

@@ -8,25 +8,13 @@ from typing import Any, Final
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
-from crm.cib.wire import Unsaved
-from crm.daemon import lock_manager
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.overview import membership, overview
 from crm.version import VERSION
 from messaging.client import QueryFailed
-from messaging.silent_links import silent_links
 
 WAIT_DEFAULT_MS: Final = 120_000
 PING_DEFAULT_MS: Final = 30_000
-GOES_ON: Final = (
-    "The services there go on. Changes take effect, but are not safe until you repair that disk "
-    "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
-)
-WAITS: Final = (
-    "The services there go on. Changes take effect, but are not safe until that disk answers again "
-    "(on that node, dmesg shows the cause). A stop of the node would wait for the disk; crm node fence takes it out"
-)
-STAYS_OUT: Final = "This node joins the cluster as soon as you have repaired that disk"
 
 
 class ClusterMethods(NodeMethods):
@@ -40,50 +28,26 @@ class ClusterMethods(NodeMethods):
 
     async def overview(self, call: Call | None = None) -> dict[str, Any]:
         """Return the answer of `status` to a client; without a call, the complete one."""
-        dc, releases = await asyncio.gather(self._dc_description(), self.node.releases.present())
+        shared = self.node.member_facts
+        dc, releases, facts = await asyncio.gather(
+            self._dc_description(), self.node.releases.present(), shared.of_all()
+        )
         found = overview(self.node, dc, None if call is None else self.visitor(call))
         found["releases"] = {} if found.get("restricted") else releases
         found["last_releases"] = dict(self.node.releases.last)  # The edits of every user have to pass the gate.
         found["older_keepers"] = {} if found.get("restricted") else self.node.releases.older_keepers()
         found["dc_state"] = None if dc is None else dc.get("state")
         found["unanswered"] = [f"the DC {found['dc']}"] if found["dc"] and dc is None else []
-        unsaved = [f"{each.reason}. {self._advice(each)}" for each in self.node.cib.replica.complaints]
-        found["quorum"]["risks"], found["silent_links"] = unsaved, []
-        try:
-            found["quorum"] |= await self._outlook(unsaved)
-            found["silent_links"] = silent_links(await self.ask_messaging("links", {}))
-        except (ApiError, TimeoutError) as error:
-            # Messaging on corosync refuses questions that it has no answer to.
-            if not (isinstance(error, ApiError) and error.code == errors.REFUSED):
-                found["unanswered"].append("messaging")
-        if self.node.settings.corosync:
-            awaited = await lock_manager.awaited_nodes()
-            names = dict(self.node.settings.nodes)
-            found["dlm_awaits"] = [names.get(each, str(each)) for each in awaited or ()]
-            found["unanswered"] += ["DLM"] if awaited is None else []
+        own = facts[found["node"]]
+        found["member_facts"] = {} if found.get("restricted") else facts
+        found["unanswered"] += [
+            *own.get("unanswered", ()),
+            *(each for each in shared.unheard() if dc or each != found["dc"]),
+        ]
+        found["quorum"] |= {"risks": [each["text"] for each in own.get("risks", ())], "last_quorum": shared.last_quorum}
+        found["silent_links"] = [each["text"] for each in own.get("links", ())]
+        found["dlm_awaits"] = own.get("dlm_awaits", [])
         return found
-
-    def _advice(self, unsaved: Unsaved) -> str:
-        """Return what the operator can do about a disk that does not save the configuration."""
-        if unsaved.hangs:
-            return WAITS
-        return STAYS_OUT if self.node.stays_out else GOES_ON
-
-    async def _outlook(self, unsaved: list[str]) -> dict[str, Any]:
-        """Return the present risks, and which nodes had quorum last.
-
-        With a risk, the next fault could cost the cluster its quorum, fencing by watchdogs, or a saved change.
-        """
-        answer = await self.ask_messaging("risks", {})
-        watchdog = await self.ask_messaging("watchdog", {})
-        writable = self.node.cib.writable.is_set()  # if not, `unsaved` says more about this node's disk
-        found = [*unsaved, *(text for text in answer["risks"] if writable or text != answer.get("read_only_risk"))]
-        hungry = (watchdog.get("own") or {}).get("not_fed", "")
-        if hungry:
-            found.append(f"the watchdog of this node is not fed: {hungry}")
-        if problem := self.node.fencing.watchdogs.problem(watchdog):
-            found.append(f"lost nodes may not be fenced by their watchdogs: {problem}")
-        return {"risks": found, "last_quorum": answer.get("last_quorum")}
 
     async def membership(self, call: Call) -> dict[str, Any]:
         """Return the membership as this node knows it, without asking others. Tools that agents call use it."""

@@ -42,8 +42,10 @@ class SecretMethods(NodeMethods):
         file = _file(call.need_text("resource"), call.need_text("name"))
         try:
             value, sign = await asyncio.to_thread(_read, file)
-        except OSError:
+        except (FileNotFoundError, NotADirectoryError):
             raise ApiError(errors.NOT_FOUND, f"this node has no secret value for it ({file})") from None
+        except OSError as error:
+            raise ApiError(errors.FAILED, f"this node cannot read {file}: {error.strerror}") from None
         return {"value": value, "fits": secret_parameters.sum_of(value) in sign.split()}
 
     async def sync(self, call: Call) -> dict[str, Any]:

@@ -129,18 +129,32 @@ class Status(_message.Message):
     def __init__(self, cluster: _Optional[str] = ..., node: _Optional[str] = ..., dc: _Optional[str] = ..., quorate: _Optional[bool] = ..., quorum_reason: _Optional[str] = ..., activity: _Optional[str] = ..., version: _Optional[str] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., resources: _Optional[_Iterable[_Union[Resource, _Mapping]]] = ..., failures: _Optional[_Iterable[_Union[Failure, _Mapping]]] = ..., tickets: _Optional[_Iterable[_Union[Ticket, _Mapping]]] = ..., health: _Optional[str] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ...) -> None: ...
 
 class Finding(_message.Message):
-    __slots__ = ("code", "severity", "subject", "cause", "remedy")
+    __slots__ = ("code", "severity", "subject", "cause", "remedy", "id", "node", "condition", "item", "impact", "accepted", "explained_by")
     CODE_FIELD_NUMBER: _ClassVar[int]
     SEVERITY_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
     REMEDY_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    CONDITION_FIELD_NUMBER: _ClassVar[int]
+    ITEM_FIELD_NUMBER: _ClassVar[int]
+    IMPACT_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    EXPLAINED_BY_FIELD_NUMBER: _ClassVar[int]
     code: str
     severity: str
     subject: str
     cause: str
     remedy: str
-    def __init__(self, code: _Optional[str] = ..., severity: _Optional[str] = ..., subject: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ...) -> None: ...
+    id: str
+    node: str
+    condition: str
+    item: str
+    impact: str
+    accepted: str
+    explained_by: str
+    def __init__(self, code: _Optional[str] = ..., severity: _Optional[str] = ..., subject: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., id: _Optional[str] = ..., node: _Optional[str] = ..., condition: _Optional[str] = ..., item: _Optional[str] = ..., impact: _Optional[str] = ..., accepted: _Optional[str] = ..., explained_by: _Optional[str] = ...) -> None: ...
 
 class Notice(_message.Message):
     __slots__ = ("level", "text", "hint")

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Final
 
 from agents.conditions.check import Topic
-from agents.conditions.obstacle import Obstacle
+from agents.conditions.obstacle import Obstacle, Unmet
 from crm.api.errors import PERMISSION_DENIED, ApiError
+from crm.health.codes import Code
+from crm.health.finding import Finding, Verdict
+from crm.health.row import Heading, Level
 from crm.shell.cluster import own_conditions
 from crm.shell.cluster.level import program
 from crm.shell.shell import Shell
 from crm.verbs.status import conditions
-from crm.verbs.status.findings import Code, Finding, Level, Verdict
+from crm.verbs.status.assessment import assessed
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.read import read
 from crm.verbs.status.steps import (
@@ -21,25 +25,13 @@ from crm.verbs.status.steps import (
 )
 from messaging.silent_links import silent_links
 
-_OTHERS: Final = "nothing in the way"
+_REST: Final = "nothing in the way"
 _FILES: Final = "files of this node"
-_POINTS: Final[dict[str, tuple[Code, ...]]] = {
-    "daemons of this node": (Code.DAEMON_DOWN,),
-    "links": (Code.LINK_SILENT,),
-    "quorum": (Code.NO_QUORUM,),
-    "DC": (Code.NO_DC,),
-    "nodes": (Code.NODE_LOST, Code.NODE_OFFLINE, Code.NODE_JOINING, Code.NODE_NEVER_JOINED),
-    "resources": (Code.OPERATION_FAILED, Code.SERVICE_DOWN, Code.SERVICE_DEGRADED, Code.SERVICE_CHANGING),
-    _OTHERS: (),
-    _FILES: (Code.LOCAL_FILES,),
-}
-"""The lines of the output, each with the codes that it shows."""
-_LISTS: Final = {
-    Code.DAEMON_DOWN: "not running",
-    Code.OPERATION_FAILED: "failed",
-    **dict.fromkeys(_POINTS["nodes"], "not online"),
-}
-"""Scripts read these lists of subjects: `not online: n2, n3`."""
+_POINTS: Final = (
+    *("daemons of this node", Heading.LINKS, Heading.QUORUM, Heading.DC, Heading.NODES, Heading.RESOURCES),
+    *(_REST, _FILES),
+)
+"""The lines of a good cluster. Scripts read them. `_REST` stands for all other headings."""
 
 
 def examine(shell: Shell) -> Verdict:
@@ -47,56 +39,65 @@ def examine(shell: Shell) -> Verdict:
     about = shell.live.overview()
     if "silent_links" not in about and about.get("view"):  # The daemon has an earlier version.
         about["silent_links"] = silent_links(shell.live.call("messaging.query", name="links"))
+    known: list[Obstacle] = []
     for node, rows in () if shell.host else about.get("conditions", {}).items():
         renewed = (Topic.FENCING, Topic.NODE) if node == about["node"] else (Topic.FENCING,)
+        known += (Obstacle.of(each) for row in rows if row["kind"] in renewed for each in row["obstacles"])
         rows[:] = [each for each in rows if each["kind"] not in renewed]
     status = read(shell.live.query_cib(), about, int(time.time()))
-    return Verdict.of((*status.verdict.findings, *(() if shell.host else _of_this_machine(shell, status))))
+    own = () if shell.host else _of_this_machine(shell, status, known)
+    return Verdict.of((*status.verdict.findings, *assessed(status, own)))
 
 
-def lines(verdict: Verdict, *, local: bool) -> Iterator[str]:
-    """Yield a line for each point, and below a bad one what to do. `local`: this node's files were checked."""
-    titles = {code: title for title, codes in _POINTS.items() for code in codes}
-    for title in _POINTS:
-        found = [each for each in verdict.problems if titles.get(each.code, _OTHERS) == title]
-        if not found:
-            if local or title != _FILES:
-                yield f"good  {title}"
-            continue
-        named = [each for each in found if each.code in _LISTS]
-        causes = list(dict.fromkeys(each.cause for each in found))
-        if named:
-            yield f"BAD   {title}: {_LISTS[named[0].code]}: {', '.join(sorted({each.subject for each in named}))}"
-        else:
-            yield f"BAD   {title}: {('; ' if title == _FILES else ' ').join(causes)}"
-        steps = dict.fromkeys(step for each in found for step in each.remedy.splitlines())
-        yield from (f"        {text}" for text in (*(causes if named else ()), *steps))
+def lines(verdict: Verdict, *, local: bool, here: str = "") -> Iterator[str]:
+    """Yield the bad points with their remedies, worst first, and then the others. `local`: files were checked here."""
+    bad: dict[str, list[Finding]] = {}
+    for each in verdict.problems:
+        bad.setdefault(_title(each, here), []).append(each)
+    for title, found in bad.items():
+        yield from _bad(title, found)
+    unsaid = {*bad, _REST if bad.keys() - _POINTS else "", "" if local else _FILES}
+    yield from (f"good  {title}" for title in _POINTS if title not in unsaid)
+    yield from dict.fromkeys(each.cause for each in verdict.findings if each.accepted)
+    if any(each.is_acceptable for each in verdict.problems):
+        yield "To live with a finding:  crm cluster accept"
 
 
-def _of_this_machine(shell: Shell, status: ClusterStatus) -> Iterator[Finding]:
-    if status.dc and all(daemon.running for daemon in status.daemons):
-        yield from _fencing(shell, conditions.subjects_of(status.notices))
-    for each in own_conditions.of_node(shell.live.target, shell.run_dir, program()):
-        yield _finding(each.on(status.here))
+def _title(finding: Finding, here: str) -> str:
+    heading = finding.row.heading
+    if heading in (Heading.DAEMONS, Heading.FILES):
+        return f"{heading} of {'this node' if finding.node == here else finding.node}"
+    return heading
 
 
-def _finding(obstacle: Obstacle) -> Finding:
-    notice = conditions.of_cluster(obstacle)
-    return Finding(notice.code, notice.level, notice.about[0], notice.text, notice.hint)
+def _bad(title: str, found: Sequence[Finding]) -> Iterator[str]:
+    causes: dict[str, dict[str, None]] = {}
+    for each in found:
+        causes.setdefault(each.cause, {}).update(dict.fromkeys(each.remedy.splitlines()))
+    if named := [each for each in found if each.row.listed_as]:
+        yield f"BAD   {title}: {named[0].row.listed_as}: {', '.join(sorted({each.subject for each in named}))}"
+    for cause, steps in causes.items():
+        yield f"        {cause}" if named else f"BAD   {title}: {cause}"
+        yield from (f"        {step}" for step in steps)
 
 
-def _fencing(shell: Shell, named: set[str]) -> Iterator[Finding]:
-    """Yield the errors of `crm fencing check` that only agents and devices know.
-
-    `named`: the subjects that notices of the status are about.
-    """
+def _of_this_machine(shell: Shell, status: ClusterStatus, known: Sequence[Obstacle]) -> Iterator[Finding]:
+    """Yield what a fresh look finds. `known`: the last results of the daemons."""
+    found = list(own_conditions.of_node(shell.live.target, shell.run_dir, program()))
     try:
-        found = own_conditions.of_fencing(shell.live.target)
+        if status.dc and all(daemon.running for daemon in status.daemons):
+            found += own_conditions.of_fencing(shell.live.target)
     except ApiError as error:
+        found += (each for each in known if each.code is Unmet.CANNOT_FENCE)
         # A user may see the status without the right to ask devices.
         if error.code != PERMISSION_DENIED:
-            yield Finding(
-                Code.NO_ANSWER, Level.WARNING, "", f"Fencing was not checked: {error.message}.", CHECK_FENCING
-            )
-        return
-    yield from (_finding(each) for each in found if each.about not in named)
+            text = f"Fencing was not checked: {error.message}."
+            yield Finding(Code.NO_ANSWER, Level.WARNING, "", text, CHECK_FENCING, node=status.here, item="fencing")
+    news = {(each.code, each.thing) for each in found} ^ {(each.code, each.thing) for each in known}
+    for kind in {
+        Topic.FENCING if code is Unmet.CANNOT_FENCE else Topic.NODE for code, _ in news if code is not Unmet.NOT_AT_BOOT
+    }:
+        with suppress(ApiError):  # The other members and the alerts then learn it in the next round.
+            shell.live.call("checks.repeat", kind=kind)
+    named = conditions.subjects_of(status.found)
+    yield from (conditions.of_cluster(each.on(status.here)) for each in found if each.about not in named)

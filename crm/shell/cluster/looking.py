@@ -50,16 +50,15 @@ def watchdog_line(answer: dict[str, Any]) -> str:
 @app.command()
 def health(context: typer.Context, as_json: AsJson = False) -> None:
     """Check everything that must be right. Exit code 1: something is wrong."""
-    from dataclasses import asdict
 
     from crm.shell.cluster.health import examine, lines
 
     shell = shell_of(context)
     verdict = examine(shell)
     if as_json:
-        for_programs.answer(good=not verdict.problems, **asdict(verdict))
+        for_programs.answer(**verdict.to_json())
     else:
-        for line in lines(verdict, local=not shell.host):
+        for line in lines(verdict, local=not shell.host, here=shell.live.call("membership")["node"]):
             shell.say(line, MARKS)
     if verdict.problems:
         raise typer.Exit(1)

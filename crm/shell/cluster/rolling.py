@@ -263,7 +263,7 @@ class Worker:
         self._here = here
         self._hosts = hosts
         self._timeout_s = timeout_s
-        self._warned: set[tuple[str, str]] = set()
+        self._warned: set[str] = set()
 
     def check(self, node: str) -> None:
         from crm.commands.costs import Client, Kind, Stance, sentences
@@ -380,15 +380,15 @@ class Worker:
 
     def _troubles(self) -> tuple[str, ...]:
         """Return the obstacles that are left when the cluster has come to rest."""
+        from crm.health.row import InUpdate
         from crm.shell.status import show
         from crm.verbs.status import updating
-        from crm.verbs.status.findings import Code
 
         session = self._shell.live
         deadline = time.monotonic() + min(SETTLE_S, self._timeout_s)
-        while codes := {each.code for each in updating.obstacles(show.get(session))}:
+        while reactions := {each.row.update for each in updating.obstacles(show.get(session))}:
             # An idle cluster may still wait for an agent that elects a primary in its next monitor.
-            if codes - updating.PASSING - {Code.SERVICE_DOWN} or time.monotonic() >= deadline:
+            if reactions != {InUpdate.WAITS} or time.monotonic() >= deadline:
                 return problems(session)
             time.sleep(POLL_S)
         return ()
@@ -403,12 +403,12 @@ class Worker:
 
     def _warn(self) -> None:
         """Print the warnings of health with which the update goes on, each once."""
+        from crm.health.codes import Code
         from crm.shell.status import show
-        from crm.verbs.status.findings import Code
 
         found = (each for each in show.get(self._shell.live).verdict.problems if each.code is not Code.UPDATE_STOPPED)
-        new = [each for each in found if (each.code, each.subject) not in self._warned]  # A cause may have an age.
-        self._warned |= {(each.code, each.subject) for each in new}
+        new = [each for each in found if each.id not in self._warned]  # A cause may have an age.
+        self._warned |= {each.id for each in new}
         for cause in dict.fromkeys(each.cause for each in new):
             self._shell.warn(cause)
 

@@ -106,7 +106,7 @@ def start(shell: Shell, config: str) -> None:
     except outcome.Missed as missed:
         raise ShellError(f"all nodes are online, but {missed.message}") from None
     if down := stopped_service(show.get(shell.session)):  # It waits for a ticket, or for the end of a maintenance.
-        shell.say(f"all nodes are online. {down.text}\n{down.hint}")
+        shell.say(f"all nodes are online. {down.cause}\n{down.remedy}")
     else:
         shell.say("all nodes are online, and the services run")
 

@@ -9,6 +9,7 @@ from crm.shell.cluster import running
 
 # isort: split
 from crm.shell.cluster import (
+    accepting,
     backing_up,
     certificates,
     everywhere,
@@ -31,6 +32,7 @@ __all__ = [
     "everywhere",
     "installing",
     "inviting",
+    "accepting",
     "looking",
     "init_and_join",
     "nodes",

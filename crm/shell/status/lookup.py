@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from crm.health.row import Health
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.verbs import resources as resources_now
-from crm.verbs.status.findings import Health
 from crm.verbs.status.model import ResourceStatus, State
 from crm.verbs.status.services import everything, first_down, health, wholes
 from crm.verbs.status.services import leaves as leaves

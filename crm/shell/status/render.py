@@ -15,21 +15,12 @@ from typing import Final
 
 from rich.text import Text
 
+from crm.health.row import Level
 from crm.shell.status.fold import Folded, fold
 from crm.verbs.replication import Progress
 from crm.verbs.status.conditions import age_text
 from crm.verbs.status.headline import shown_notices
-from crm.verbs.status.model import (
-    Ban,
-    ClusterStatus,
-    Failure,
-    Fencing,
-    Level,
-    NodeStatus,
-    Notice,
-    ResourceStatus,
-    State,
-)
+from crm.verbs.status.model import Ban, ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
 
 WIDE: Final = 84
 """Minimum number of columns at which the agent gets a column of its own."""

@@ -66,9 +66,9 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     )
     if about is None or words:
         return lines
+    from crm.health.row import Level
     from crm.verbs import migrations
     from crm.verbs.status.headline import shown_notices, stopped_service
-    from crm.verbs.status.model import Level
     from crm.verbs.status.read import of_state
 
     status = of_state(state, cib, about)
@@ -82,7 +82,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     ]
     notices = shown_notices(status)
     down = stopped_service(status)
-    urgent = [each for each in notices if each.level is Level.ERROR or each == down]
+    urgent = [each for each in notices if each.level is Level.ERROR or (down and each.text == down.cause)]
     others = [each for each in notices if each not in urgent]
     first = [line for notice in urgent for line in _notice(notice)]
     return [

@@ -12,10 +12,10 @@ from collections.abc import Collection, Iterator, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from crm.health.row import Health
 from crm.policy import forecast, inject
 from crm.policy.model import ClusterState, NodeKind, Primitive, Resource
 from crm.policy.simulate import StatusSection
-from crm.verbs.status.findings import Health
 from crm.verbs.status.model import Cause
 from crm.verbs.status.resources import Resources
 from crm.verbs.status.services import health

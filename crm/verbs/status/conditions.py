@@ -8,98 +8,110 @@ from typing import Final
 
 from agents.conditions.check import Topic
 from agents.conditions.obstacle import Obstacle, Unmet
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Heading, Level
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Step
 from crm.verbs.status.steps import CHECK_FENCING, LOG
 from crm.verbs.unmet import Checked, Found, Results
 
 MAX_NAMED: Final = 4
-_CODES: Final = {
-    Unmet.NOT_COPIED: Code.FILES_NOT_COPIED,
-    Unmet.NODES_DIFFER: Code.NODES_DIFFER,
-    Unmet.FILES_DIFFER: Code.NODES_DIFFER,
-}
+_BY_META: Final = "by accepted-conditions"
+_UNDO: Final = Step("To undo that, take its name out of that meta-attribute.")
 
 
-def added_to(others: Sequence[Notice], results: Results) -> tuple[Notice, ...]:
-    """Return all notices, worst first."""
-    return tuple(sorted((*others, *read(results, others)), key=lambda each: list(Level).index(each.level)))
-
-
-def read(results: Results, others: Sequence[Notice] = ()) -> list[Notice]:
-    """Return the notices. `others`: those of the status so far, which may be about a fence device already."""
-    named, notices = subjects_of(others), []
+def read(results: Results, others: Sequence[Finding] = ()) -> list[Finding]:
+    """Return the findings. `others`: those of the status so far, which may be about a fence device already."""
+    named, findings = subjects_of(others), []
     disks: dict[tuple[str, str], list[Found]] = {}
-    for found in results.found():
+    for found in results.with_accepted():
         if found.check.kind == Topic.ROOM:
             disks.setdefault((found.check.node, found.obstacle.path), []).append(found)
         elif found.check.subject:
-            notices.append(_of_resource(found))
+            findings.append(_accepted(_of_resource(found), [found]))
         elif found.check.kind == Topic.HOLDER:
             node, hint = found.check.node, _remedy(found.obstacle)
             text = _aged(f"On {node}, {found.obstacle.cause}", found.check)
-            notices.append(Notice(Level.WARNING, text, hint, about=("keepalived",), code=Code.CONDITION_UNMET))
+            findings.append(
+                Finding(
+                    Code.CONDITION_UNMET, Level.WARNING, "keepalived", text, hint, node=node, condition="keepalived"
+                )
+            )
         elif found.obstacle.about not in named:
-            notice = of_cluster(found.obstacle)
+            finding = of_cluster(found.obstacle)
             place = f"On {found.check.node}: " if found.check.kind == Topic.NODE else ""
-            notices.append(replace(notice, text=_aged(place + notice.text, found.check)))
-    return [*notices, *(_of_disk(results, each) for each in disks.values()), *_overdue(results.overdue())]
+            findings.append(replace(finding, cause=_aged(place + finding.cause, found.check)))
+    findings += (_accepted(_of_disk(results, each), each) for each in disks.values())
+    return [*findings, *_overdue(results.overdue())]
 
 
-def subjects_of(notices: Sequence[Notice]) -> set[str]:
-    """Return the nodes and devices whose trouble with fencing these notices may explain."""
-    unrelated = Code.DISK_SPACE, Code.DISK_FULL, Code.CHECK_OVERDUE, Code.LOCAL_FILES
-    return {name for each in notices if each.code not in unrelated for name in each.about}
+def subjects_of(findings: Sequence[Finding]) -> set[str]:
+    """Return the nodes and devices whose trouble with fencing these findings explain."""
+    return {each.subject for each in findings if each.subject and each.row.heading in (Heading.FENCING, Heading.NODES)}
 
 
-def of_cluster(obstacle: Obstacle) -> Notice:
-    """Return the notice for an obstacle of the cluster's own files, daemons or fencing."""
-    if obstacle.code is Unmet.CANNOT_FENCE:
+def of_cluster(obstacle: Obstacle) -> Finding:
+    """Return the finding for an obstacle of the cluster's own files, daemons or fencing."""
+    if obstacle.code is Unmet.CANNOT_FENCE:  # It stays the same fault when another DC checks.
         text = f"Fencing: {obstacle.cause}."
-        return Notice(Level.ERROR, text, CHECK_FENCING, about=(obstacle.about,), code=Code.FENCING_CHECK)
+        return Finding(Code.FENCING_CHECK, Level.ERROR, obstacle.about, text, CHECK_FENCING, condition=obstacle.item)
     hint = Step(obstacle.remedy, obstacle.command, node=obstacle.node)
     if obstacle.code is Unmet.NO_SUPERVISOR:
-        return Notice(Level.ERROR, obstacle.cause, hint, about=("vigild",), code=Code.DAEMON_DOWN)
+        return Finding(Code.DAEMON_DOWN, Level.ERROR, "vigild", obstacle.cause, hint, **_identity(obstacle))
     level = Level.NOTICE if obstacle.code is Unmet.NOT_AT_BOOT else Level.WARNING
-    return Notice(level, obstacle.cause, hint, about=(obstacle.node,), code=Code.LOCAL_FILES)
+    return Finding(Code.LOCAL_FILES, level, obstacle.node, obstacle.cause, hint, **_identity(obstacle))
 
 
-def _of_resource(found: Found) -> Notice:
+def _identity(obstacle: Obstacle) -> dict[str, str]:
+    return {"node": obstacle.node, "condition": str(obstacle.code), "item": obstacle.thing}
+
+
+def _accepted(finding: Finding, sources: Sequence[Found]) -> Finding:
+    return finding.accept(_BY_META, _UNDO) if all(each.is_accepted for each in sources) else finding
+
+
+def _of_resource(found: Found) -> Finding:
     obstacle, name, node = found.obstacle, found.check.subject, found.check.node
     if obstacle.code is Unmet.NO_ANSWER:
         text = _aged(
             f"{name} runs on {obstacle.about}, but {node} gets no good answer at {obstacle.cause}", found.check
         )
         hint = Step(f"Check the firewall of {obstacle.about}, and where the service listens", "ss -ltnp")
-        return Notice(Level.WARNING, text, hint, about=(name,), code=Code.SERVICE_UNREACHABLE)
+        # It is one fault, whoever asks and wherever the service runs.
+        return Finding(Code.SERVICE_UNREACHABLE, Level.WARNING, name, text, hint, item=obstacle.item)
+    code, head = Code.CONDITION_UNMET, f"{name} on {node}" if node else name
     if found.bars_takeover:
         code, head = Code.SPARE_UNABLE, f"{node} cannot take over {name}"
-    else:
-        code, head = _CODES.get(obstacle.code, Code.CONDITION_UNMET), f"{name} on {node}" if node else name
+    elif obstacle.code is Unmet.NOT_COPIED:
+        code = Code.FILES_NOT_COPIED
+    elif obstacle.code in (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER):
+        code = Code.NODES_DIFFER
     level = Level.NOTICE if obstacle.code is Unmet.FILES_DIFFER else Level.WARNING
     text = _aged(f"{head}: {obstacle.cause}", found.check, obstacle.code)
-    return Notice(level, text, _remedy(obstacle), about=(name,), code=code)
+    return Finding(code, level, name, text, _remedy(obstacle), **_identity(obstacle))
 
 
-def _of_disk(results: Results, alike: Sequence[Found]) -> Notice:
+def _of_disk(results: Results, alike: Sequence[Found]) -> Finding:
     check, obstacle = alike[0].check, alike[0].obstacle
     subjects = [each.check.subject for each in alike]
     services = results.services_of(list(filter(None, subjects)))
     users = listed(services if all(subjects) else [*services, "the cluster"], MAX_NAMED)
     text = _aged(f"On {check.node}, {obstacle.cause}. It has data of {users}", check)
     code = Code.DISK_FULL if obstacle.code is Unmet.DISK_FULL else Code.DISK_SPACE
-    return Notice(Level.WARNING, text, _remedy(obstacle), about=(check.node,), code=code)
+    return Finding(code, Level.WARNING, check.node, text, _remedy(obstacle), node=check.node, item=obstacle.path)
 
 
-def _overdue(checks: Sequence[Checked]) -> Iterator[Notice]:
+def _overdue(checks: Sequence[Checked]) -> Iterator[Finding]:
     for node in dict.fromkeys(each.node for each in checks):
         own = [each for each in checks if each.node == node]
         names = listed([f"{each.kind} {each.subject}".strip() for each in own], MAX_NAMED)
         text = f"These checks on {node} have had no result for {age_text(min(each.age_s for each in own))}: {names}."
         hint = Step(f"A disk, a program or the service may hang. See on {node}", LOG, node=node)
-        yield Notice(Level.WARNING, text, hint, about=(node,), code=Code.CHECK_OVERDUE)
+        for each in own:
+            yield Finding(
+                Code.CHECK_OVERDUE, Level.WARNING, node, text, hint, node=node, condition=each.kind, item=each.subject
+            )
 
 
 def _remedy(obstacle: Obstacle) -> Step:

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from agents import measurement
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, keepers, records
 from crm.policy.replicas.copies import Copies
@@ -14,15 +18,14 @@ from crm.policy.replicas.drbd_states import State
 from crm.verbs import replication
 from crm.verbs.replication import Progress, Standby
 from crm.verbs.status import folders
-from crm.verbs.status.findings import Code
 from crm.verbs.status.keepers import warnings
-from crm.verbs.status.model import Level, Notice
+from crm.verbs.status.of_copies import finding
 from crm.verbs.status.remedy import Remedy, Step
 
 _GUIDE: Final = "crm help guide/replication"
 
 
-def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
+def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield warnings about standbys that may lack data, last copies, and bans by DRBD."""
     standbys = replication.read(state, about)
     for data in copies.read(state):
@@ -30,19 +33,19 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
         yield from _held(data, about)
         yield from _suspended(data)
         yield from bans(data)
-        yield from (_notice(data, *each) for each in warnings(data))
-        yield from (_notice(data, *each) for each in folders.warnings(data))
+        yield from warnings(data)
+        yield from folders.warnings(data)
         explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
         for each in standbys:
             if each.instance == data.name and each.endangers and each.node not in explained:
-                yield _unsafe(data, each)
+                yield replace(_unsafe(data, each), node=each.node)
         holders = [node for node in data.running if data.drbd_state(node) != State.CLIENT]
         if len(holders) == 1 and len(data.standbys) < len(data.running) and data.clone.clone_max > 1:
             reason = f"only one copy is left, on {holders[0].name}. No standby gets its changes"
-            yield _notice(data, Code.LAST_COPY, reason, Step("To see why no standby runs", f"crm why {data.clone.id}"))
+            yield finding(data, Code.LAST_COPY, reason, Step("To see why no standby runs", f"crm why {data.clone.id}"))
 
 
-def bans(data: Copies) -> Iterator[Notice]:
+def bans(data: Copies) -> Iterator[Finding]:
     """Yield an explanation of each constraint that DRBD's handler has set, with the safe way to its end."""
     for ban in data.bans:
         runs = any(node.name in ban.current for node in data.running)
@@ -52,7 +55,7 @@ def bans(data: Copies) -> Iterator[Notice]:
         if _split(data):
             repair = "Resolve the split brain, as crm status describes"
         remedy = Step(f"{repair}. DRBD removes the constraint by itself when all nodes have the data.")
-        yield _notice(data, Code.REPLICA_BANNED, str(ban), remedy)
+        yield finding(data, Code.REPLICA_BANNED, str(ban), remedy)
 
 
 def _split(data: Copies) -> list[str]:
@@ -62,7 +65,7 @@ def _split(data: Copies) -> list[str]:
     return [name for name, state in states.items() if state in apart] if State.SPLIT_BRAIN in states.values() else []
 
 
-def _split_brain(data: Copies) -> Iterator[Notice]:
+def _split_brain(data: Copies) -> Iterator[Finding]:
     if not (nodes := _split(data)):
         return
     primaries = [node.name for node in data.primaries]
@@ -81,10 +84,10 @@ def _split_brain(data: Copies) -> Iterator[Notice]:
         ),
         Step(f"Then, on {kept}", f"drbdadm adjust {device}", node=kept),
     )
-    yield _notice(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
+    yield finding(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
 
 
-def _held(data: Copies, about: Mapping[str, Any]) -> Iterator[Notice]:
+def _held(data: Copies, about: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield why the clients of a database cannot write."""
     if not (reason := keepers.blockade(data.name, data.primaries)):
         return
@@ -99,10 +102,10 @@ def _held(data: Copies, about: Mapping[str, Any]) -> Iterator[Notice]:
         measured = measurement.parse(about.get("measurements", {}).get(data.name, {}).get(primary.name, ""))
         reason += f" ({measured.problem})" if measured and measured.problem else ""
         remedy = Step("Wait, because its log may be the only one. To watch it", f"crm database status {data.name}")
-    yield _notice(data, Code.WRITES_SUSPENDED, reason, remedy, Level.ERROR)
+    yield finding(data, Code.WRITES_SUSPENDED, reason, remedy, Level.ERROR)
 
 
-def _suspended(data: Copies) -> Iterator[Notice]:
+def _suspended(data: Copies) -> Iterator[Finding]:
     for node in data.primaries:
         if data.drbd_state(node) == State.SUSPENDED:
             steps = Remedy(
@@ -116,28 +119,28 @@ def _suspended(data: Copies) -> Iterator[Notice]:
                 ),
             )
             reason = f"DRBD holds back all writes on {node.name}"
-            yield _notice(data, Code.WRITES_SUSPENDED, reason, steps, Level.ERROR)
+            yield finding(data, Code.WRITES_SUSPENDED, reason, steps, Level.ERROR)
 
 
 def _device(data: Copies) -> str:
     return shlex.quote(data.parameters.get("drbd_resource", "RESOURCE"))
 
 
-def _unsafe(data: Copies, standby: Standby) -> Notice:
+def _unsafe(data: Copies, standby: Standby) -> Finding:
     state = f"{standby.node} {standby.text}"
     node = data.state.nodes_by_name[standby.node.lower()]
     if data.agent in records.KEEPERS and keepers.is_reserve(data.state, data.name, node):
         reason = f"{state}. It has every acknowledged write, but a failover to it may be slow or fail"
-        return _notice(data, Code.REPLICA_BEHIND, reason, Step(f"Check the log of {data.name} on {standby.node}."))
+        return finding(data, Code.REPLICA_BEHIND, reason, Step(f"Check the log of {data.name} on {standby.node}."))
     if data.agent == records.FOLDERS:
         reason = f"{state}. It may lack files of {standby.primary}"
-        return _notice(data, Code.REPLICA_BEHIND, reason, folders.remedy_for(data, node))
+        return finding(data, Code.REPLICA_BEHIND, reason, folders.remedy_for(data, node))
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
         remedy = Step(
             f"check the connection and the log of {data.name} on {standby.node}.", condition="If it does not catch up"
         )
-        return _notice(data, Code.REPLICA_BEHIND, reason, remedy)
+        return finding(data, Code.REPLICA_BEHIND, reason, remedy)
     if data.meters:
         remedy = Step(
             "check socket, user and password",
@@ -148,9 +151,4 @@ def _unsafe(data: Copies, standby: Standby) -> Notice:
         remedy = Step(f"Add a clone of {records.METER} ({_GUIDE}).")
     else:
         remedy = Step(f"Ask {data.name} itself before a switch ({_GUIDE}).")
-    return _notice(data, Code.REPLICA_UNKNOWN, f"{state}. It may lack data of {standby.primary}", remedy)
-
-
-def _notice(data: Copies, code: Code, reason: str, remedy: Remedy, level: Level = Level.WARNING) -> Notice:
-    name = data.clone.id
-    return Notice(level, f"{name}: {reason}.", remedy, about=(name,), reason=reason, code=code)
+    return finding(data, Code.REPLICA_UNKNOWN, f"{state}. It may lack data of {standby.primary}", remedy)

@@ -6,15 +6,16 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from crm.commands.nodes import ConfirmOff
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.policy.model import ClusterState
 from crm.verbs import fence_reach
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Remedy, Step
 from fencing.power_reports import Said, said_in_words
 
 
-def stranded(state: ClusterState) -> Iterator[Notice]:
+def stranded(state: ClusterState) -> Iterator[Finding]:
     """Yield a notice for each node whose devices run, but have failed on the members that would need them.
 
     A device that works nowhere has a notice of its own.
@@ -23,10 +24,10 @@ def stranded(state: ClusterState) -> Iterator[Notice]:
     for node in fence_reach.stranded(state) if running else ():
         text = f"If {node.name} dies, it may stay unfenced, and its services down: {'; '.join(node.obstacles)}."
         hint = Step("To test the devices now", "crm fencing check")
-        yield Notice(Level.WARNING, text, hint, about=(node.name,), code=Code.NODE_NOT_FENCEABLE)
+        yield Finding(Code.NODE_NOT_FENCEABLE, Level.WARNING, node.name, text, hint)
 
 
-def wrong_devices(about: Mapping[str, Any]) -> Iterator[Notice]:
+def wrong_devices(about: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield a notice for each device that is wrong about a living member. Earlier daemons report none."""
     for each in (about.get("fencing") or {}).get("wrong_devices") or ():
         device, node = each["device"], each["target"]
@@ -35,10 +36,12 @@ def wrong_devices(about: Mapping[str, Any]) -> Iterator[Notice]:
             Step("name all of its hosts", "crm fencing setup", condition=f"If {node} is a guest that has moved"),
             Step("Otherwise correct the device's address, outlet or cable. To ask it again", "crm fencing check"),
         )
-        yield Notice(Level.WARNING, text, hint, about=(device, node), code=Code.FENCE_DEVICE_WRONG)
+        yield from Finding(Code.FENCE_DEVICE_WRONG, Level.WARNING, "", text, hint, node=node, item=device).for_each(
+            (device, node)
+        )
 
 
-def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:
+def due_ons(about: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield a notice for each node whose reboot has not got beyond the `off`. Earlier daemons report none."""
     for due in (about.get("fencing") or {}).get("on_due") or ():
         name = due["target"]
@@ -51,7 +54,7 @@ def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:
                 Step("switch it on by hand.", condition="If it does not come on"),
                 Step("", ConfirmOff(name), condition="If it is to stay off"),
             )
-        yield Notice(Level.WARNING, f"{text}: {on_due_in_words(due)}.", hint, about=(name,), code=Code.NODE_STAYS_OFF)
+        yield Finding(Code.NODE_STAYS_OFF, Level.WARNING, name, f"{text}: {on_due_in_words(due)}.", hint)
 
 
 def on_due_in_words(due: Mapping[str, Any]) -> str:

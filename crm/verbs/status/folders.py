@@ -8,39 +8,49 @@ from typing import Final
 from agents.folders import words
 from agents.folders.words import Condition
 from crm.commands.switchover import Switchover
+from crm.health.codes import Code
+from crm.health.finding import Finding
 from crm.policy.model import Node
 from crm.policy.replicas import folders, lifetime, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
-from crm.verbs.status.findings import Code
+from crm.verbs.status.of_copies import finding
 from crm.verbs.status.remedy import Remedy, Step
 
 _CORRECT: Final = Step("Correct that, or leave these files out with --exclude. They are tried again by themselves.")
 
 
-def warnings(data: Copies) -> Iterator[tuple[Code, str, Remedy]]:
+def warnings(data: Copies) -> Iterator[Finding]:
     if data.agent != records.FOLDERS:
         return
     if reason := without_source(data):
-        yield Code.REPLICA_BEHIND, reason, choice(data)
+        yield finding(data, Code.REPLICA_BEHIND, reason, choice(data), condition="no-source")
     primary = next((node.name for node in data.primaries), "NODE")
     for node in data.running:
         names = (words.ASIDE, words.WITHHELD, words.TROUBLE, words.RELOAD)
         aside, withheld, trouble, reload = (node.attributes.get(each.format(data.name)) for each in names)
         if aside:
             reason = f"{node.name} had files that the primary lacks, or other versions. They are kept in {aside}"
-            yield Code.DATA_KEPT_ASIDE, reason, _deciding(data, node.name)
+            for path in aside.split(", "):
+                yield finding(data, Code.DATA_KEPT_ASIDE, reason, _deciding(data, node.name), node=node.name, item=path)
         if withheld:
             remedy = Remedy(
                 Step("To get them back", Switchover(data.clone.id, node.name)),
                 Step("To accept the loss", _choose(data, primary)),
             )
-            yield Code.FOLDER_EMPTIED, f"{withheld} is gone on {primary}. {node.name} keeps its files", remedy
+            for path in withheld.split(", "):
+                reason = f"{path} is gone on {primary}. {node.name} keeps its files"
+                yield finding(data, Code.FOLDER_EMPTIED, reason, remedy, node=node.name, item=path)
         if trouble:
-            yield Code.FILES_NOT_COPIED, f"{node.name} {trouble}", _CORRECT
+            role = "primary" if node in data.primaries else "spare"
+            yield finding(
+                data, Code.FILES_NOT_COPIED, f"{node.name} {trouble}", _CORRECT, node=node.name, condition=role
+            )
         if reload:
             remedy = Step("Correct the changed file. That reloads the service again.")
-            yield Code.RELOAD_FAILED, f"the reload on {node.name} has failed: {reload}", remedy
+            yield finding(
+                data, Code.RELOAD_FAILED, f"the reload on {node.name} has failed: {reload}", remedy, node=node.name
+            )
 
 
 def remedy_for(data: Copies, node: Node) -> Step:
@@ -90,7 +100,7 @@ def _deciding(data: Copies, node: str) -> Remedy:
     return Remedy(
         Step("To see them", f"crm files list {service}"),
         Step("To put them back", f"crm files restore {service} --aside --node {node}"),
-        Step("To delete them", f"crm files discard {service} --aside --node {node}"),
+        Step("To delete them", f"crm files discard {service} --aside --node {node}") if data.primaries else "",
     )
 
 

@@ -8,14 +8,15 @@ from typing import TYPE_CHECKING, Any
 
 from crm.events.given_reasons import SHOWN_S as SHOWN_S
 from crm.events.given_reasons import reason_in as reason_in
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level, Notice
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState
 
 
-def given_reason(state: ClusterState) -> list[Notice]:
+def given_reason(state: ClusterState) -> list[Finding]:
     """Return a notice with the reason of the last change, if it is recent."""
     client, written = state.cib.get("update-client", ""), state.cib.get("cib-last-written", "")
     reason = reason_in(client)
@@ -28,14 +29,14 @@ def given_reason(state: ClusterState) -> list[Notice]:
     if age_s > SHOWN_S:
         return []
     user, node = state.cib.get("update-user", ""), state.cib.get("update-origin", "")
-    return [Notice(Level.NOTICE, f"Last change, by {user} on {node}: {reason}.", code=Code.LAST_CHANGE)]
+    return [Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Last change, by {user} on {node}: {reason}.")]
 
 
-def earlier_reasons(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
+def earlier_reasons(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield the other recent reasons that the daemon has heard, the newest first."""
     last = reason_in(state.cib.get("update-client", ""))
     for each in reversed(about.get("reasons") or ()):
         at_s = each["time_ms"] / 1000
         if each["text"] != last and state.now - at_s <= SHOWN_S:
             when = time.strftime("%a %H:%M", time.localtime(at_s))
-            yield Notice(Level.NOTICE, f"Change on {each['on']}, {when}: {each['text']}.", code=Code.LAST_CHANGE)
+            yield Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Change on {each['on']}, {when}: {each['text']}.")

@@ -9,18 +9,11 @@ import time
 from collections.abc import Sequence
 from dataclasses import replace
 
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import After, Effect, Health, Impact, Level
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import UNCERTAIN, Code, Health
-from crm.verbs.status.model import (
-    ON_LOST_NODE,
-    SINCE,
-    ClusterStatus,
-    Effect,
-    Level,
-    Notice,
-    ResourceStatus,
-    State,
-)
+from crm.verbs.status.model import ON_LOST_NODE, SINCE, ClusterStatus, Notice, ResourceStatus, State, as_notices
 from crm.verbs.status.outages import (
     Headline,
     causes_first,
@@ -70,13 +63,15 @@ def headline(status: ClusterStatus) -> Headline:
     head = Headline(verdict.health, doing(busy) if busy else _sentence(found))
     problems = verdict.problems
     if (error := obstacle(status)) is not None:
-        return replace(head, reason=error.text.rstrip("."), steps=steps_of(error))
+        return replace(head, reason=error.cause.rstrip("."), steps=steps_of(error))
     if verdict.health is Health.UNKNOWN:
         head = replace(head, text=f"{head.text}, as far as is known" if found else "The state is not known")
-        problems = tuple(each for each in problems if each.code in UNCERTAIN)
+        problems = tuple(each for each in problems if each.health is Health.UNKNOWN)
     elif busy:
         return replace(head, reason=failed_before(status, busy))
-    elif away := absent(status):
+    elif worse := tuple(each for each in problems if _outranks_an_absence(each)):
+        problems = worse
+    elif (away := absent(status)) and any(each.row.told_as == Code.NODE_OFFLINE for each in problems):
         reason = "; ".join(why_absent(status, node) for node in away)
         return replace(head, reason=reason, about=away[0].name, steps=bring_back(status, away))
     if not problems:
@@ -84,7 +79,12 @@ def headline(status: ClusterStatus) -> Headline:
     return replace(head, reason=problems[0].cause.rstrip("."), steps=tuple(problems[0].remedy.splitlines()))
 
 
-def stopped_service(status: ClusterStatus) -> Notice | None:
+def _outranks_an_absence(finding: Finding) -> bool:
+    is_its_effect = After.ABSENCE in finding.row.after or finding.effect is Effect.WAITS
+    return finding.impact in (Impact.CLIENTS, Impact.DATA) and not is_its_effect
+
+
+def stopped_service(status: ClusterStatus) -> Finding | None:
     """Return the first notice of `crm status` if a service is down, or is starting after a failure; else None.
 
     The notice has the service's name, the time, the reason, and the command that explains it.
@@ -100,7 +100,7 @@ def stopped_service(status: ClusterStatus) -> Notice | None:
         gone = [node.name for node in status.nodes if node.name in nodes and (node.state == "UNCLEAN" or node.kind)]
         texts.append(f"{names_of(lost)} ran on {' and '.join(gone)}, and the connection to it is lost.")
     if down:
-        worst = outage(replace(status, quorate=True, notices=()), down)  # `crm status` prints the notices itself
+        worst = outage(replace(status, quorate=True, found=()), down)  # `crm status` prints the notices itself
         since = f" since {time.strftime('%Y-%m-%d %H:%M', time.localtime(worst.since))}" if worst.since else ""
         # With several services, the reason needs the name of the one that it is about.
         between = ": " if len(down) == 1 else f". {worst.about}: "
@@ -116,10 +116,10 @@ def stopped_service(status: ClusterStatus) -> Notice | None:
         elif worst.to_start or len(hints) == len(down) == 1:
             hint = list(worst.steps)
     commands = [why(first_down(each)) for each in (down or lost)[:MAX_NAMED]]
-    return Notice(Level.ERROR, " ".join(texts), Remedy(*hint, *commands), code=Code.SERVICE_DOWN)
+    return Finding(Code.SERVICE_DOWN, Level.ERROR, "", " ".join(texts), Remedy(*hint, *commands))
 
 
-def _starting(status: ClusterStatus, found: Sequence[ResourceStatus]) -> Notice | None:
+def _starting(status: ClusterStatus, found: Sequence[ResourceStatus]) -> Finding | None:
     """Return a notice about a service that starts again after a failure; None if there is none."""
     for each in found:
         starting = [leaf for leaf in leaves(each) if leaf.state is State.STARTING]
@@ -129,7 +129,7 @@ def _starting(status: ClusterStatus, found: Sequence[ResourceStatus]) -> Notice 
             began = next((flag for leaf in starting for flag in leaf.flags if flag.startswith(SINCE)), "")
             text = f"{each.id} is starting{f' on {nodes}' if nodes else ''}{f' {began}' if began else ''}"
             text = ended(f"{text}: {reason}")
-            return Notice(Level.WARNING, text, why(starting[0].id), code=Code.SERVICE_CHANGING)
+            return Finding(Code.SERVICE_CHANGING, Level.WARNING, "", text, why(starting[0].id))
     return None
 
 
@@ -139,12 +139,10 @@ def shown_notices(status: ClusterStatus) -> tuple[Notice, ...]:
     If that notice already tells how to end a wait, the notice about the wait is left out.
     """
     first = stopped_service(status)
-    off = switched_off(status)
-    if first is None:
-        return (*status.notices, *off)
-    steps = first.hint.splitlines()
-    others = (each for each in status.notices if not (each.effect is Effect.WAITS and each.hint in steps))
-    return (first, *others, *off)
+    steps = first.remedy.splitlines() if first else ()
+    others = (each for each in status.found if not (each.effect is Effect.WAITS and each.remedy in steps))
+    accepted = (each for each in status.verdict.findings if each.accepted)
+    return as_notices((*filter(None, [first]), *others, *switched_off(status), *accepted))
 
 
 def _sentence(found: Sequence[ResourceStatus]) -> str:

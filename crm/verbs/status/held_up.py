@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from crm.cib.history import read_entry
 from crm.commands.resources import Cleanup
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.reasons.facts import clock, last_words
 from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.values import parse_integer
 from crm.verbs.hands_off import left_alone_on
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.status.steps import LOG, why
 from crm.verbs.status.words import ended
@@ -32,7 +33,7 @@ _Cause = tuple[str, Remedy]
 """Sentences, and their remedy."""
 
 
-def read(state: ClusterState, about: Mapping[str, Any], fencings: Sequence[Notice]) -> Iterator[Notice]:
+def read(state: ClusterState, about: Mapping[str, Any], fencings: Sequence[Finding]) -> Iterator[Finding]:
     """Yield a notice for each cause that holds a node up.
 
     `about`: the daemon's report; empty for a file. `fencings`: the notices about nodes whose fencing does not succeed.
@@ -51,7 +52,7 @@ def read(state: ClusterState, about: Mapping[str, Any], fencings: Sequence[Notic
             causes = causes or _in_plan(transition, node, fencings) or (_silence(state, node, about) if about else [])
         for text, remedy in causes:
             beginning = f"The {'shutdown' if node.shutdown else 'standby'} of {node.name} waits."
-            yield Notice(Level.WARNING, f"{beginning} {text}", remedy, about=(node.name,), code=Code.NODE_HELD_UP)
+            yield Finding(Code.NODE_HELD_UP, Level.WARNING, node.name, f"{beginning} {text}", remedy)
 
 
 def _leaves(node: Node) -> bool:
@@ -67,14 +68,14 @@ def _holders(transition: Transition, node: Node) -> list[_Cause]:
     return [(str(each), Step(text, Cleanup(each.holder, refresh=True))) for each in found]
 
 
-def _in_plan(transition: Transition, leaving: Node, fencings: Sequence[Notice]) -> list[_Cause]:
+def _in_plan(transition: Transition, leaving: Node, fencings: Sequence[Finding]) -> list[_Cause]:
     from crm.policy.reasons import shutdowns
 
     node = transition.state.nodes[leaving.index]
     if stuck := shutdowns.unstoppable(transition, node):
         return [_unstoppable(transition.state, stuck[0], node)]
     awaited = shutdowns.awaited_fencing(transition, node)
-    return [(each.text, each.hint) for each in fencings if awaited.intersection(each.about)]
+    return [*{each.cause: each.remedy for each in fencings if each.subject in awaited}.items()]
 
 
 def _unstoppable(state: ClusterState, rsc: Primitive, node: Node) -> _Cause:

@@ -6,10 +6,13 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from agents.replicated import record
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
+from crm.policy.model import Node
 from crm.policy.replicas import records, roles
 from crm.policy.replicas.copies import Copies
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level
+from crm.verbs.status.of_copies import finding
 from crm.verbs.status.remedy import Step
 
 
@@ -100,16 +103,39 @@ _OF_MARIADB: Final = {
     ),
 }
 
+_OF_THE_DATABASE: Final = (record.LOWERED, record.TABLES, record.FOREIGN, record.EVENTS, record.SLOTS)
+"""Only the primary reports these. They stay the same fault when another node takes its place."""
+_LISTS: Final = (record.LOWERED, record.UNSYNCED, record.KEPT, record.REJECTED)
+"""These name all their settings or folders, and each is a fault of its own."""
+_WHILE_NEEDED: Final = {
+    record.KEPT: "Keep them: they may be the last copy. Wait until a primary serves, and this node has all its data.",
+    record.UNARCHIVED: "Repair archive_command.",
+}
+"""Remedies for the time in which a node's kept files may be the last copy."""
 
-def warnings(data: Copies) -> Iterator[tuple[Code, str, Step, Level]]:
-    """Yield the code, reason, remedy and level of each."""
+
+def warnings(data: Copies) -> Iterator[Finding]:
     if data.agent not in records.KEEPERS:
         return
-    for text in roles.unknown_nodes(data.parameters, [node.name for node in data.state.nodes]):
-        remedy = Step("Correct the parameter, which has no effect on that name", f"crm configure edit {data.name}")
-        yield Code.UNKNOWN_COPY, text, remedy, Level.WARNING
+    for parameter, given in data.parameters.items():
+        for word in given.split():
+            for text in roles.unknown_nodes({parameter: word}, [node.name for node in data.state.nodes]):
+                remedy = Step(
+                    "Correct the parameter, which has no effect on that name", f"crm configure edit {data.name}"
+                )
+                yield finding(data, Code.UNKNOWN_COPY, text, remedy, condition=parameter, item=word)
     for node in data.running:
         for attribute, each in (_WARNINGS | _OF_MARIADB if data.agent == records.OWN_MARIADB else _WARNINGS).items():
             if value := node.attributes.get(attribute.format(data.name)):
-                remedy = Step(each.remedy, each.command.format(data.name))
-                yield each.code, each.reason.format(node.name, value), remedy, each.level
+                yield from _findings(data, node, attribute, each, value)
+
+
+def _findings(data: Copies, node: Node, attribute: str, warning: _Warning, value: str) -> Iterator[Finding]:
+    remedy = Step(warning.remedy, warning.command.format(data.name))
+    is_served = any(each.online and not each.unclean for each in data.primaries)
+    if attribute in _WHILE_NEEDED and not (is_served and (node in data.primaries or data.on(node).progress.is_safe)):
+        remedy = Step(_WHILE_NEEDED[attribute])
+    place = {"node": "" if attribute in _OF_THE_DATABASE else node.name, "condition": attribute.removeprefix("{}-")}
+    for item in value.split(", ") if attribute in _LISTS else ("",):
+        reason = warning.reason.format(node.name, item or value)
+        yield finding(data, warning.code, reason, remedy, warning.level, item=item, **place)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
-from crm.verbs.status.findings import Health
+from crm.health.row import Health
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.services import everything, health
 from crm.verbs.status.verdict import judged
@@ -28,7 +28,7 @@ def merged(old: ClusterStatus, part: ClusterStatus) -> ClusterStatus:
     counts = [*(each for each in old.fail_counts if each.resource not in names), *part.fail_counts]
     status = replace(
         part,
-        notices=old.notices,
+        found=old.found,
         bans=old.bans,
         resources=resources,
         nodes=tuple(replace(node, running=running[node.name]) for node in part.nodes),
@@ -56,6 +56,7 @@ def _facts(status: ClusterStatus) -> tuple[object, ...]:
     return (
         status.quorate,
         status.dc,
+        status.acceptances,
         nodes,
         unmet,
         {*status.failures, *status.fail_counts, *status.standbys, *status.fencing},

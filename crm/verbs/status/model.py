@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
 from crm.cib.updates import Update
+from crm.health.codes import Code
+from crm.health.finding import Finding, Verdict
+from crm.health.row import Effect, Health, Level
 from crm.verbs.bans import Ban as Ban
 from crm.verbs.replication import Standby
-from crm.verbs.status.findings import Code, Health, Verdict
-from crm.verbs.status.findings import Level as Level
-from crm.verbs.status.remedy import NOTHING, Remedy, Step
+from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.unmet import Checked
 
 ON_LOST_NODE: Final = "on a lost node"
@@ -74,29 +76,25 @@ class State(StrEnum):
     """State of a group or clone. Each of its members has its own state."""
 
 
-class Effect(StrEnum):
-    """The effect of a notice's subject on the whole cluster."""
-
-    NONE = ""
-    NOTHING_STARTS = "nothing starts"
-    WAITS = "waits for a person"
-    ALL_STOPPED = "all resources are stopped on purpose"
-
-
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """An important message about the cluster. `hint`: what to do about it.
-
-    `about`: the resources or nodes concerned. `reason`: why these resources do not run, if the notice says that.
-    """
+    """The findings that share a sentence, as `crm status` and the APIs show them. `about`: their subjects."""
 
     level: Level
     text: str
-    hint: Remedy = NOTHING
-    effect: Effect = Effect.NONE
-    about: tuple[str, ...] = ()
-    reason: str = ""
-    code: Code = Code.OTHER
+    hint: Remedy
+    effect: Effect
+    about: tuple[str, ...]
+    reason: str
+    code: Code
+
+
+def as_notices(findings: Iterable[Finding]) -> tuple[Notice, ...]:
+    alike: dict[Notice, list[str]] = {}
+    for each in findings:
+        notice = Notice(each.severity, each.cause, each.remedy, each.effect, (), each.reason, each.code)
+        alike.setdefault(notice, []).append(each.subject)
+    return tuple(replace(each, about=tuple(dict.fromkeys(filter(None, names)))) for each, names in alike.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,7 +218,8 @@ class ClusterStatus:
     version: str
     written: str
     now: int
-    notices: tuple[Notice, ...] = ()
+    found: tuple[Finding, ...] = ()
+    """The findings that the other fields do not show. The verdict has all."""
     nodes: tuple[NodeStatus, ...] = ()
     resources: tuple[ResourceStatus, ...] = ()
     bans: tuple[Ban, ...] = ()
@@ -233,6 +232,12 @@ class ClusterStatus:
     update: Update | None = None
     causes: tuple[Cause, ...] = ()
     checks: tuple[Checked, ...] = ()
+    acceptances: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """See `crm.cib.acceptances`."""
+
+    @property
+    def notices(self) -> tuple[Notice, ...]:
+        return as_notices(self.found)
 
     @property
     def good(self) -> bool:
@@ -241,4 +246,5 @@ class ClusterStatus:
 
     def to_json(self) -> dict[str, Any]:
         fields = asdict(self)
-        return {"good": self.good, **fields.pop("verdict"), **fields}
+        del fields["verdict"], fields["found"]
+        return {**self.verdict.to_json(), "notices": tuple(map(asdict, self.notices)), **fields}

@@ -12,19 +12,17 @@ from typing import Final
 from agents import known
 from agents.hints import reported_error
 from crm.commands.resources import Cleanup, Clear
+from crm.health.finding import Finding
+from crm.health.row import Effect, Health, Level
 from crm.policy.model import NodeKind
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Code, Health
 from crm.verbs.status.model import (
     ON_LOST_NODE,
     REJOINING,
     Cause,
     ClusterStatus,
-    Effect,
     Failure,
-    Level,
     NodeStatus,
-    Notice,
     RepeatsFailure,
     ResourceStatus,
     State,
@@ -83,8 +81,8 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     waiting = waits_for(status, parts | unknown)
     reasons: list[str] = []
     if (error := obstacle(status)) is not None:
-        reason, steps = error.text, steps_of(error)
-        if not status.quorate and not error.about and (voters := _voters(status)):
+        reason, steps = error.cause, steps_of(error)
+        if not status.quorate and not error.subject and (voters := _voters(status)):
             lost = voters
             names = listed([node.name for node in lost])
             more = "services may run only where more than half of the votes are"
@@ -198,16 +196,19 @@ def _lost_since(status: ClusterStatus, node: NodeStatus, down_s: int) -> int:
     return events[done].began
 
 
-def obstacle(status: ClusterStatus) -> Notice | None:
+def obstacle(status: ClusterStatus) -> Finding | None:
     """Return the notice about the reason why the cluster starts no resources."""
-    return next((notice for notice in status.notices if notice.effect is Effect.NOTHING_STARTS), None)
+    return next((notice for notice in status.found if notice.effect is Effect.NOTHING_STARTS), None)
 
 
-def waits_for(status: ClusterStatus, names: set[str]) -> Notice | None:
+def waits_for(status: ClusterStatus, names: set[str]) -> Finding | None:
     """Return the notice about a condition for which these resources or nodes wait."""
-    aside = Code.SLOW_STOP, Code.CONDITION_UNMET, Code.NODES_DIFFER, Code.SERVICE_UNREACHABLE, Code.FENCING_CHECK
-    notices = (notice for notice in status.notices if notice.level is not Level.NOTICE and notice.code not in aside)
-    return next((notice for notice in notices if names.intersection(notice.about)), None)
+    faults = (
+        each
+        for each in status.found
+        if each.severity is not Level.NOTICE and not each.row.incidental and each.subject in names
+    )
+    return min(faults, key=lambda each: each.effect is not Effect.WAITS, default=None)
 
 
 def _repairs(status: ClusterStatus, failures: Sequence[Failure], read: ResourceStatus) -> Iterator[str]:
@@ -232,9 +233,9 @@ def _repairs(status: ClusterStatus, failures: Sequence[Failure], read: ResourceS
         yield Step("Then" if alike else "When the cause is repaired, let the cluster try again", Cleanup(blocked[0]))
 
 
-def steps_of(notice: Notice | None) -> tuple[str, ...]:
+def steps_of(notice: Finding | None) -> tuple[str, ...]:
     """Return the steps in a notice's hint, one for each line."""
-    return tuple(notice.hint.splitlines()) if notice is not None else ()
+    return tuple(notice.remedy.splitlines()) if notice is not None else ()
 
 
 def _reasons(failures: Sequence[Failure], lost: Sequence[NodeStatus], beginning: str = "") -> Iterator[str]:

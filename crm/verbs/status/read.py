@@ -8,7 +8,8 @@ from typing import Any
 from lxml import etree
 
 from agents import hints
-from crm.cib import xml
+from crm.cib import acceptances, xml
+from crm.health.row import Health
 from crm.policy import needs
 from crm.policy.failed_actions import finds_no_software
 from crm.policy.history.failcounts import FailCounts
@@ -28,7 +29,6 @@ from crm.policy.values import parse_score, show_score
 from crm.verbs import replication
 from crm.verbs.bans import read_bans
 from crm.verbs.status import conditions, notices, standby, updating
-from crm.verbs.status.findings import Health
 from crm.verbs.status.missing_address import missing_address
 from crm.verbs.status.model import (
     Cause,
@@ -71,6 +71,7 @@ def of_state(
     resources = tuple(tree.read())
     down = [each.id for each in resources if health(each) is Health.DOWN]
     results = Results(state, about)
+    found = notices.read(state, about, quorate=quorate, live=live)
     status = ClusterStatus(
         name=state.options.cluster_name or str(about.get("cluster") or ""),
         here=str(about.get("node") or ""),
@@ -82,7 +83,8 @@ def of_state(
         version=str(xml.version(cib)),
         written=" ".join(filter(None, (cib.get("cib-last-written"), _by(cib)))),
         now=now,
-        notices=conditions.added_to(notices.read(state, about, quorate=quorate, live=live), results),
+        found=(*found, *conditions.read(results, found)),
+        acceptances=acceptances.read(cib, now),
         checks=results.checks,
         nodes=tuple(_node(state, node, about) for node in state.nodes),
         resources=resources,

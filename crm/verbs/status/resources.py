@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from crm.commands.nodes import Ready
 from crm.commands.resources import Cleanup
+from crm.health.row import Health
 from crm.policy import parts
 from crm.policy.history.activity import current_node
 from crm.policy.model import (
@@ -27,7 +28,6 @@ from crm.policy.reasons.outcomes import outcome
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
 from crm.verbs import migrations
-from crm.verbs.status.findings import Health
 from crm.verbs.status.model import (
     NONE_PROMOTED,
     ON_LOST_NODE,

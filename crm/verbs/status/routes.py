@@ -10,10 +10,11 @@ from typing import Final
 
 from agents.routing import model
 from crm.commands.values import SetValue
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Remedy, Step
 
 _REMEDIES: Final = {
@@ -24,7 +25,7 @@ _REMEDIES: Final = {
 _REPAIR: Final = Step("Repair that. The route then returns by itself.")
 
 
-def read(state: ClusterState) -> Iterator[Notice]:
+def read(state: ClusterState) -> Iterator[Finding]:
     for name, (_, nodes) in running(state, "Routing").items():
         for node in nodes:
             yield from _sessions(name, node)
@@ -44,10 +45,19 @@ def running(state: ClusterState, agent: str) -> Mapping[str, tuple[Primitive, li
     return found
 
 
-def _sessions(name: str, node: Node) -> Iterator[Notice]:
-    def notice(text: str, remedy: str) -> Notice:
+def _sessions(name: str, node: Node) -> Iterator[Finding]:
+    def notice(text: str, remedy: str, router: str = "", condition: str = "session") -> Finding:
         step = Step(remedy, f"crm configure show {name}")
-        return Notice(Level.WARNING, text, step, about=(node.name,), code=Code.ROUTER_SESSION_DOWN)
+        return Finding(
+            Code.ROUTER_SESSION_DOWN,
+            Level.WARNING,
+            node.name,
+            text,
+            step,
+            node=node.name,
+            condition=condition,
+            item=router,
+        )
 
     said = node.attributes.get(model.SESSIONS, "")
     if not said:
@@ -57,13 +67,13 @@ def _sessions(name: str, node: Node) -> Iterator[Notice]:
     for router, state in model.reported(said).items():
         if state == model.UP_WITHOUT_BFD:
             text = f"The router {router} has a session with {node.name}, but BFD is down."
-            yield notice(text, "Enable BFD on the router and open UDP port 3784, or remove bfd=true")
+            yield notice(text, "Enable BFD on the router and open UDP port 3784, or remove bfd=true", router, "bfd")
         elif state != model.UP:
             text = f"The router {router} has no session with {node.name}: {state}."
-            yield notice(text, "Check the firewall, and compare the router's settings and password")
+            yield notice(text, "Check the firewall, and compare the router's settings and password", router)
 
 
-def _route(name: str, ip: str, nodes: list[Node], *, single: bool) -> Iterator[Notice]:
+def _route(name: str, ip: str, nodes: list[Node], *, single: bool) -> Iterator[Finding]:
     by_outcome: dict[str, list[Node]] = {}
     for node in sorted(nodes, key=lambda node: node.name):
         by_outcome.setdefault(node.attributes.get(model.ROUTE.format(name), ""), []).append(node)
@@ -90,7 +100,9 @@ def _route(name: str, ip: str, nodes: list[Node], *, single: bool) -> Iterator[N
         else:
             level, code = Level.WARNING if may_work else Level.ERROR, Code.ROUTE_WITHDRAWN
             text, remedy = f"{ip} is not announced by {who}: {outcome}.", _REMEDIES.get(outcome, _REPAIR)
-        yield Notice(level, text, remedy, about=(name,), code=code)
+        # A single address takes its fault along to the next node.
+        places = [""] if single else [node.name for node in some]
+        yield from (Finding(code, level, name, text, remedy, node=each, item=ip) for each in places)
 
 
 def _routers(ip: str, nodes: list[Node]) -> list[str]:

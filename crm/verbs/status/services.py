@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields
 from typing import Final
 
+from crm.health.row import Health
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Health
 from crm.verbs.status.model import (
     NONE_PROMOTED,
     ON_LOST_NODE,
@@ -32,6 +32,11 @@ class Whole(ResourceStatus):
 def services(status: ClusterStatus) -> list[ResourceStatus]:
     """Return the cluster's services. Fence devices are none."""
     return [each for each in wholes(status.resources) if not is_device(each)]
+
+
+def owners(status: ClusterStatus) -> dict[str, str]:
+    """Return the service or fence device to which each resource belongs."""
+    return {part.id.partition(":")[0]: top.id for top in wholes(status.resources) for part in everything([top])}
 
 
 def is_device(read: ResourceStatus) -> bool:
@@ -109,6 +114,8 @@ def _own_health(read: ResourceStatus) -> Health:
         return Health.OFF  # It has no members, or may have no instances.
     if NONE_PROMOTED in read.flags:
         return Health.BUSY if states & BUSY else Health.DOWN
+    if State.DEMOTING in states and State.PROMOTED not in states:
+        return Health.BUSY  # Its standbys serve nobody.
     if read.kind in ("clone", "bundle"):
         parts = {health(child) for child in read.children}
         if Health.GOOD in parts:

@@ -10,13 +10,15 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from crm.commands.resources import Cleanup, Clear
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.policy.failed_actions import finds_no_software
 from crm.policy.model import Clone, ClusterState, Group, Node, Primitive, Resource
 from crm.policy.reasons.words import listed
 from crm.verbs.bans import read_bans
 from crm.verbs.hands_off import services_on
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Ban, Level, Notice
+from crm.verbs.status.model import Ban
 from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.status.standby import command_to_end
 
@@ -24,7 +26,7 @@ MAX_NAMED: Final = 6
 """Maximum number of nodes that a notice names. The others are counted."""
 
 
-def read(state: ClusterState) -> Iterator[Notice]:
+def read(state: ClusterState) -> Iterator[Finding]:
     """Yield a notice for each service that can run on its present node only, with the commands that allow
     the others.
     """
@@ -36,12 +38,12 @@ def read(state: ClusterState) -> Iterator[Notice]:
             yield notice
 
 
-def of_service(state: ClusterState, rsc: Resource) -> Notice | None:
+def of_service(state: ClusterState, rsc: Resource) -> Finding | None:
     """Return the notice about the service that a resource belongs to. None if a second node could run it."""
     return _about(state, rsc.top, _bans(state))
 
 
-def _last_node(state: ClusterState) -> Iterator[Notice]:
+def _last_node(state: ClusterState) -> Iterator[Finding]:
     """Yield a warning if one node runs services, and no other online node may take them over."""
     online = [node for node in state.nodes if node.online and not node.is_guest]
     resting = [node for node in online if node.standby]
@@ -50,9 +52,8 @@ def _last_node(state: ClusterState) -> Iterator[Notice]:
         are = "is" if len(resting) == 1 else "are"
         names = listed([node.name for node in resting], MAX_NAMED)
         text = f"No other node can take over from {working[0].name}: {names} {are} on standby."
-        yield Notice(
-            Level.WARNING, text, Step("To end the standby", command_to_end(resting[0])), code=Code.NO_SPARE_NODE
-        )
+        remedy = Step("To end the standby", command_to_end(resting[0]))
+        yield from (Finding(Code.NO_SPARE_NODE, Level.WARNING, "", text, remedy, node=node.name) for node in resting)
 
 
 def _bans(state: ClusterState) -> list[Ban]:
@@ -60,7 +61,7 @@ def _bans(state: ClusterState) -> list[Ban]:
     return [ban for ban in every if not ban.prefers and not ban.expired and ban.role not in ("Unpromoted", "Slave")]
 
 
-def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | None:
+def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Finding | None:
     leaves = rsc.leaves()
     promotable = isinstance(rsc, Clone) and rsc.promotable
     single = promotable or isinstance(rsc, Primitive | Group)
@@ -84,12 +85,12 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | 
         return None
     reasons = " and ".join(reason for reason, _ in found)
     commands = dict.fromkeys(command for _, command in found)
-    return Notice(
+    return Finding(
+        Code.NO_SPARE_NODE,
         Level.NOTICE,
+        rsc.id,
         f"{rsc.id} can run{' as primary' if promotable else ''} on {here.name} only: {reasons}.",
         Remedy(*commands),
-        about=(rsc.id,),
-        code=Code.NO_SPARE_NODE,
     )
 
 

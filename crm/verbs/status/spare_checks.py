@@ -5,44 +5,45 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from crm.cib import looks
-from crm.cib.looks import Finding
 from crm.commands.resources import Cleanup
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.occasions import Situation
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Code
-from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Step
 
 
-def read(state: ClusterState) -> Iterator[Notice]:
+def read(state: ClusterState) -> Iterator[Finding]:
     """Yield a warning for each finding on a node that is online."""
     situation = Situation(state, [])
     for node in state.nodes:
         for name, finding in looks.findings(node.attributes) if node.online else ():
             alike = situation.instances.get(name, [])
-            if alike and finding is not Finding.REPAIRED and not any(node in each.active_nodes for each in alike):
+            if alike and finding is not looks.Finding.REPAIRED and not any(node in each.active_nodes for each in alike):
                 yield _notice(alike[0], node, finding)
 
 
-def _notice(rsc: Primitive, node: Node, finding: Finding) -> Notice:
+def _notice(rsc: Primitive, node: Node, finding: looks.Finding) -> Finding:
     name = rsc.config_id
     refresh = Cleanup(name, node.name, refresh=True)
-    if finding is Finding.RUNNING:
+    if finding is looks.Finding.RUNNING:
         others = listed([each.name for each in rsc.active_nodes]) if rsc.unique else ""
         also = f" It also runs on {others}." if others else ""
         text = f"{name} runs on {node.name}, where the cluster has not started it.{also}"
         hint = Step(f"Stop it on {node.name} by hand, or let the cluster recover it", refresh)
-        return Notice(Level.WARNING, text, hint, about=(name,), code=Code.UNEXPECTED_COPY)
-    if finding is Finding.MISSING:
+        return Finding(Code.UNEXPECTED_COPY, Level.WARNING, name, text, hint, node=node.name)
+    if finding is looks.Finding.MISSING:
         text = f"{node.name} cannot take over {name}: it lacks the software or a file."
         hint = Step(f"Install them on {node.name}. The next check ends this warning, and so does", refresh)
-        return Notice(Level.WARNING, text, hint, about=(name,), code=Code.SPARE_UNABLE)
+        return Finding(Code.SPARE_UNABLE, Level.WARNING, name, text, hint, node=node.name, condition="probe")
     text = f"It is unknown whether {name} runs on {node.name}: its check there has failed or timed out."
-    return Notice(
+    return Finding(
+        Code.SPARE_UNKNOWN,
         Level.WARNING,
+        name,
         text,
         Step("The reason", "crm events --kind spare_checked"),
-        about=(name,),
-        code=Code.SPARE_UNKNOWN,
+        node=node.name,
     )

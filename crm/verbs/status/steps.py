@@ -6,12 +6,12 @@ import re
 from typing import Final
 
 from crm.commands.resources import Cleanup
+from crm.health.row import LOG as LOG
 from crm.verbs.status.remedy import Step
 
 CHECK_FENCING: Final = Step("The devices, and what is wrong", "crm fencing check")
 ADD_FENCE_DEVICE: Final = "crm fencing setup"
 """Only the owner of the machines knows the agent and its parameters."""
-LOG: Final = "journalctl -u vigild"
 LATER: Final = re.compile(r",? then: crm resource cleanup \S+$")
 """Clean-up command at the end of an agent's hint."""
 

@@ -9,19 +9,17 @@ from typing import TYPE_CHECKING, Any, Final
 from crm.cib import updates
 from crm.cib.updates import Step, Update
 from crm.commands.nodes import Online
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import InUpdate, Level
 from crm.verbs.status import remedy
-from crm.verbs.status.findings import UNCERTAIN, Code, Finding, Level
-from crm.verbs.status.model import ClusterStatus, Notice
+from crm.verbs.status.model import ClusterStatus
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState
 
 SILENT_S: Final = 30
 """Time without a heartbeat of the command after which the status calls its update stopped."""
-PASSING: Final = UNCERTAIN - {Code.CHECK_OVERDUE} | {Code.SERVICE_CHANGING, Code.NODE_JOINING, Code.DAEMON_DOWN}
-"""Warnings that are normal for a moment after a step."""
-_STOPPING: Final = PASSING | {Code.OPERATION_FAILED, Code.NODE_OFFLINE, Code.NODE_HELD_UP}
-"""Warnings that stop an update, as every error does."""
 DOING: Final = {
     Step.LEAVE: "its services move away",
     Step.RUN: "the command runs",
@@ -41,7 +39,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Update | None:
     return found
 
 
-def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
+def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield the notice about an update. One that has stopped needs attention while it keeps a node on standby."""
     found = read(state, about)
     if found is None:
@@ -50,7 +48,7 @@ def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
     place = f"{node} ({len(found.done)} of {len(found.nodes)} nodes done)"
     if not found.problem:
         text = f"A rolling update is at {place}: {DOING[found.step]}."
-        yield Notice(Level.NOTICE, text, remedy.Step(f"Its output is on {found.driver}."), code=Code.UPDATE_RUNNING)
+        yield Finding(Code.UPDATE_RUNNING, Level.NOTICE, "", text, remedy.Step(f"Its output is on {found.driver}."))
         return
     steps = [
         remedy.Step("To go on, on any node", "crm cluster update --resume", node=remedy.ANY_NODE),
@@ -58,7 +56,7 @@ def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
         *(remedy.Step(f"To let {each} run services as it is", Online((each,))) for each in found.held),
     ]
     text = f"A rolling update has stopped at {place}: {found.problem}."
-    yield Notice(Level.WARNING if found.held else Level.NOTICE, text, remedy.Remedy(*steps), code=Code.UPDATE_STOPPED)
+    yield Finding(Code.UPDATE_STOPPED, Level.WARNING if found.held else Level.NOTICE, "", text, remedy.Remedy(*steps))
 
 
 def awaits_its_node(status: ClusterStatus) -> bool:
@@ -81,8 +79,8 @@ def obstacles(status: ClusterStatus) -> list[Finding]:
     The passive one of two sites needs updates too. There, services wait for a ticket, and others wait for these. So
     stopped services are no obstacle while a ticket is missing. Failed operations still are.
     """
-    # An update fences no node, and it may bring the agent that a device lacks.
-    problems = [each for each in status.verdict.problems if each.code is not Code.FENCING_CHECK]
-    passive = any(each.code is Code.TICKET_MISSING for each in problems)
-    serious = (each for each in problems if each.severity is Level.ERROR or each.code in _STOPPING)
+    # An accepted fault is still there.
+    faults = [each for each in status.verdict.findings if each.is_fault and each.row.update is not InUpdate.GOES_ON]
+    passive = any(each.code is Code.TICKET_MISSING for each in faults)
+    serious = (each for each in faults if each.severity is Level.ERROR or each.row.update is not InUpdate.BY_SEVERITY)
     return [each for each in serious if not (passive and each.code is Code.SERVICE_DOWN)]

@@ -1,30 +1,24 @@
 """Judges the health of the cluster. Every display and every program gets this verdict.
 
-Theory of operation. The findings come from the services, nodes, failures and daemons of a status, and from its notices.
+Theory of operation. The findings come from the services, nodes, failures and daemons of a status, and from its `found`.
 The health follows from the findings alone (`Verdict.of`). It is good only if none needs attention. Missing knowledge is
-a finding too, so it is never good. To add a finding, give it a `Code` and return a notice with it from `notices.read`.
+a finding too, so it is never good.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final
 
 from crm.commands.resources import Cleanup, start
-from crm.commands.values import SetOption
+from crm.health.codes import Code
+from crm.health.finding import Finding, Verdict, worst_first
+from crm.health.row import Effect, Health, Level
 from crm.policy.history.fencing import Silence
 from crm.policy.reasons.words import listed
-from crm.verbs.status.findings import Code, Finding, Health, Verdict
-from crm.verbs.status.model import (
-    SEVERAL_NODES,
-    ClusterStatus,
-    Effect,
-    Level,
-    NodeStatus,
-    Notice,
-    ResourceStatus,
-)
+from crm.verbs.status.assessment import assessed
+from crm.verbs.status.members import daemon_down
+from crm.verbs.status.model import SEVERAL_NODES, ClusterStatus, NodeStatus, ResourceStatus
 from crm.verbs.status.outages import (
     AWAY,
     MADE_BY_RESOURCES,
@@ -46,48 +40,22 @@ from crm.verbs.status.services import (
     services,
 )
 from crm.verbs.status.steps import (
-    LOG,
     look_if_it_lasts,
     why,
     without_cleanup,
 )
 from crm.verbs.status.words import ended, short
 
-_LOG: Final = Step("The log has the details", LOG)
-_DOCTOR: Final = Step("To find the cause", "crm cluster doctor")
-_ENABLE_FENCING: Final = Step("Add a fence device, then", SetOption("fencing-enabled", "true"))
-_REMEDIES: Final = {
-    Code.RESTRICTED: Step("Ask a user who may read the whole configuration and status."),
-    Code.FENCING_DISABLED: _ENABLE_FENCING,
-    Code.FENCING_REQUIRED: _ENABLE_FENCING,
-    Code.TICKET_RISK: Step("Check the constraints of the ticket", "crm configure verify"),
-    Code.REPLICA_BEHIND: Step("Repair the replication. Do not move the primary until the standby has caught up."),
-    Code.CIB_KEPT_ASIDE: Step("Take from the file what you need, then delete it."),
-    Code.NO_QUORUM: _DOCTOR,
-    Code.NODE_LOST: _DOCTOR,
-    Code.NEXT_FAULT_RISK: _DOCTOR,
-    Code.LINK_SILENT: _DOCTOR,
-    Code.LAST_CHANGE: Remedy(),
-    Code.ROUTE_ANNOUNCED: Remedy(),
-}
-"""Remedies for notices without a hint of their own."""
-
 
 def judged(status: ClusterStatus) -> ClusterStatus:
     """Return the status with its verdict."""
-    return replace(status, verdict=judge(status))
+    return replace(status, found=worst_first(assessed(status, status.found)), verdict=judge(status))
 
 
 def judge(status: ClusterStatus) -> Verdict:
     """Return the verdict about a status."""
-    noticed = (
-        Finding(each.code, each.level, subject, each.text, each.hint or _REMEDIES.get(each.code, _LOG))
-        for each in (*status.notices, *switched_off(status))
-        for subject in each.about or ("",)
-    )
-    return Verdict.of(
-        (*_services(status), *_nodes(status), *noticed, *_resources(status), *_failures(status), *_daemons(status))
-    )
+    first = (*_services(status), *_nodes(status), *status.found, *switched_off(status))
+    return Verdict.of(assessed(status, (*first, *_resources(status), *_failures(status), *_daemons(status))))
 
 
 def _services(status: ClusterStatus) -> Iterator[Finding]:
@@ -102,7 +70,16 @@ def _services(status: ClusterStatus) -> Iterator[Finding]:
             cause = _because(doing([each]), failed_before(status, [each]))
             yield Finding(Code.SERVICE_CHANGING, Level.WARNING, each.id, cause, Step("Wait for it", "crm cluster wait"))
         elif how is Health.WARNING and (part := degrading(each)):
-            yield Finding(Code.SERVICE_DEGRADED, Level.WARNING, each.id, _degraded(status, part), why(part.id))
+            kind = "accessory" if part.accessory and health(part) is Health.DOWN else ""
+            yield Finding(
+                Code.SERVICE_DEGRADED,
+                Level.WARNING,
+                each.id,
+                _degraded(status, part),
+                why(part.id),
+                condition=kind,
+                item=part.id,
+            )
 
 
 def _degraded(status: ClusterStatus, part: ResourceStatus) -> str:
@@ -118,7 +95,7 @@ def _because(text: str, reason: str) -> str:
 
 def _resources(status: ClusterStatus) -> Iterator[Finding]:
     """Yield findings about resources that the cluster does not keep in order."""
-    all_in_maintenance = any(each.code is Code.MAINTENANCE_MODE for each in status.notices)
+    all_in_maintenance = any(each.code is Code.MAINTENANCE_MODE for each in status.found)
     for top in status.resources:
         flags = {flag for each in everything([top]) for flag in each.flags}
         if SEVERAL_NODES in flags:
@@ -144,12 +121,14 @@ def _failures(status: ClusterStatus) -> Iterator[Finding]:
         )
         remedy = Remedy(without_cleanup(each.hint), Step("", Cleanup(each.resource), condition="Once it is repaired"))
         level = Level.NOTICE if each.ignored else Level.WARNING
-        yield Finding(Code.OPERATION_FAILED, level, each.resource, cause, remedy)
+        yield Finding(
+            Code.OPERATION_FAILED, level, each.resource, cause, remedy, node=each.node, condition=each.operation
+        )
 
 
 def _nodes(status: ClusterStatus) -> Iterator[Finding]:
     """Yield findings about nodes that are not online."""
-    noticed = {name for each in status.notices if each.code is Code.NODE_LOST for name in each.about}
+    noticed = {each.subject for each in status.found if each.code is Code.NODE_LOST}
     for node in absent(status):
         if node.name not in noticed:
             code, level = (
@@ -163,10 +142,9 @@ def _nodes(status: ClusterStatus) -> Iterator[Finding]:
 
 
 def _daemons(status: ClusterStatus) -> Iterator[Finding]:
-    for each in status.daemons:
-        if not each.running:
-            cause = f"The {each.name} of {status.here} does not run."
-            yield Finding(Code.DAEMON_DOWN, Level.WARNING, each.name, cause, _LOG)
+    known = {each.identity for each in status.found}
+    stopped = (daemon_down(each.name, status.here) for each in status.daemons if not each.running)
+    return (each for each in stopped if each.identity not in known)
 
 
 def absent(status: ClusterStatus) -> list[NodeStatus]:
@@ -202,10 +180,10 @@ def why_absent(status: ClusterStatus, node: NodeStatus) -> str:
     return f"{node.name} is {word}: it was fenced{because}"
 
 
-def switched_off(status: ClusterStatus) -> Iterator[Notice]:
+def switched_off(status: ClusterStatus) -> Iterator[Finding]:
     """Yield notices about services and fence devices that a person has stopped, with the commands that start them."""
     found = [each for each in status.resources if health(each) is Health.OFF]
-    if not found or any(notice.effect is Effect.ALL_STOPPED for notice in status.notices):
+    if not found or any(notice.effect is Effect.ALL_STOPPED for notice in status.found):
         return
     for devices in (False, True):
         names = [each for each in found if is_device(each) is devices]
@@ -216,10 +194,10 @@ def switched_off(status: ClusterStatus) -> Iterator[Notice]:
         text += f", so {'it fences' if one else 'they fence'} no node." if devices else "."
         command = start(*(each.id for each in names[:MAX_NAMED]))
         code = Code.FENCE_DEVICE_DISABLED if devices else Code.SERVICE_DISABLED
-        yield Notice(
+        yield from Finding(
+            code,
             Level.WARNING if devices else Level.NOTICE,
+            "",
             text,
             Step(f"To start {'it' if one else 'them'}", command),
-            about=tuple(each.id for each in names),
-            code=code,
-        )
+        ).for_each(each.id for each in names)

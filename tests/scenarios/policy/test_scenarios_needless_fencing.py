@@ -39,7 +39,7 @@ def test_a_remote_node_waits_while_no_member_may_connect(modes: tuple[dict[str, 
 def test_the_status_announces_no_fencing_for_such_a_node() -> None:
     plan = planned(state(connection(entry("monitor", 7)), transient=STANDBY), SERVING)
     found = notices.read(plan.transition.state, {"dc": "n1"}, quorate=True, live=True)
-    said = [each.text for each in found if "r1" in each.about]
+    said = [each.cause for each in found if each.subject == "r1"]
     assert said == ["No member may connect to r1: all are in standby or in maintenance."]
 
 

@@ -21,7 +21,7 @@ TICKET = '<rsc_ticket id="t" rsc="web" ticket="site" loss-policy="stop"/>'
 def first_line(text: str, **about: Any) -> str:
     notice = stopped_service(read(parsed(text), {**ABOUT, **about}, NOW))
     assert notice is not None
-    return notice.text
+    return notice.cause
 
 
 def test_bans_are_the_reason() -> None:
@@ -58,5 +58,5 @@ def test_a_service_that_the_cluster_can_start_says_so() -> None:
     """The cluster may have decided before there was room for the service. Then no other notice says why it is down."""
     notice = stopped_service(read(parsed(cib(primitive("web"), nodes=1)), ABOUT, NOW))
     assert notice is not None
-    assert notice.text == "web is down: it is to start on n1."
-    assert notice.hint.splitlines()[0].endswith(":  crm resource refresh web")
+    assert notice.cause == "web is down: it is to start on n1."
+    assert notice.remedy.splitlines()[0].endswith(":  crm resource refresh web")

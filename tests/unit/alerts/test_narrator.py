@@ -12,11 +12,12 @@ from crm.alerts import incidents
 from crm.alerts.gaps import Gaps
 from crm.alerts.incidents import Incident, Incidents
 from crm.alerts.narrator import Narrator
-from crm.alerts.picture import Picture, Problem, Service
+from crm.alerts.picture import Fate, Picture, Problem, Service
 from crm.alerts.survey import picture_of
 from crm.availability.record import Evidence
 from crm.availability.witness import Loss, Sighting
 from crm.events.availability import Kind, Why
+from crm.health.finding import Identity
 
 SHOP = Service("shop", "up", "app", "n1")
 GOOD = Picture((SHOP,))
@@ -29,20 +30,26 @@ class Member:
     def __init__(self, now_ms: int = 10**12) -> None:
         self.now_ms = now_ms
         self.incidents, self.gaps = Incidents(), Gaps()
-        self.narrator = Narrator("n1", self.incidents, self.gaps)
+        self.narrator = Narrator(self.incidents, self.gaps)
+        self.narrator.work.was_shut_down = True
+        self.sent: list[dict[str, str]] = []
         self.sees(UP)
 
     def sees(self, sighting: Sighting, seconds: int = 0) -> None:
         self.gaps.see("app", sighting, self.now_ms)
         self.now_ms += seconds * 1000
 
-    def tells(self, picture: Picture, seconds: int, *, muted: bool = False) -> list[str]:
+    def tells(self, picture: Picture, seconds: int, *, muted: bool = False, observes: bool = True) -> list[str]:
+        """Return the messages of some seconds. `observes`: every repair would be seen."""
         for _ in range(seconds):
             self.now_ms += 1000
-            self.narrator.on_picture(Picture.decode(picture.encode()), ["chat/1"], lambda _: muted, self.now_ms)
-        owed = self.incidents.owed().get("chat/1", [])
-        self.incidents.settle("chat/1", owed)
-        return [each.text for each in owed]
+            shown = replace(picture, fates=tuple(map(Fate, self.incidents.current()))) if observes else picture
+            self.narrator.on_picture(Picture.decode(shown.encode()), ["chat/1"], lambda _: muted, self.now_ms)
+        before = len(self.sent)
+        while batch := incidents.next_batch(self.incidents.owed().get("chat/1", [])):
+            self.sent.append(incidents.variables(batch))
+            self.incidents.settle("chat/1", batch)
+        return [each["desc"] for each in self.sent[before:]]
 
     def hears(self, other: Member) -> None:
         self.narrator.take(incidents.decode(other.incidents.encode()))
@@ -78,7 +85,7 @@ def test_a_service_that_keeps_crashing_does_not_flood_the_chat() -> None:
         dc.sees(UP)
         told += dc.tells(GOOD, 60)
     assert len(told) == 5 and "is down" in told[-1]
-    assert "when it has run for 90 s" in dc.incidents.current()["service-down", "shop"].remedy
+    assert "when it has run for 90 s" in dc.incidents.current()[Identity("service-down", "shop")].remedy
     assert dc.tells(GOOD, 60) == ["shop runs again after 27 min, on n1."]
 
 
@@ -144,11 +151,11 @@ def test_many_messages_become_one() -> None:
 def test_stored_lists_merge_in_any_order_and_survive_damage(seed: int) -> None:
     dice, dc, texts = random.Random(seed), Incidents(), []
     for _ in range(40):
-        last = dc.last(("code", subject := dice.choice("xy")))
+        last = dc.last(Identity("code", subject := dice.choice("xy"), subject.strip("x")))
         if last and not last.end_ms:
             dc.merge([replace(last, end_ms=last.number, closing="over")])
         else:
-            dc.merge([incident(subject, last.number + 1 if last else 1)])
+            dc.merge([replace(incident(subject, last.number + 1 if last else 1), node=subject.strip("x"))])
         name = dice.choice("ab")
         dc.settle(name, dc.owed().get(name, [])[: dice.randrange(5)])
         text = dc.encode()
@@ -160,9 +167,9 @@ def test_stored_lists_merge_in_any_order_and_survive_damage(seed: int) -> None:
     assert other.encode() == dc.encode()
 
 
-LAST_COPY = Problem("last-copy", "db", "warning", "One copy is left.", of_copy=True)
-BEHIND = Problem("replica-behind", "db", "warning", "n2 is behind.", of_copy=True)
-NO_SPARE = Problem("no-spare-node", "shop", "warning", "No spare.", of_spare=True)
+LAST_COPY = Problem("last-copy", "db", "warning", "One copy is left.")
+BEHIND = Problem("replica-behind", "db", "warning", "n2 is behind.")
+NO_SPARE = Problem("no-spare-node", "shop", "warning", "No spare.")
 
 
 def having(*problems: Problem, away: bool = False) -> Picture:
@@ -186,7 +193,7 @@ def test_what_outlasts_planned_work_is_told(problem: Problem, seconds: int) -> N
 
 def test_a_dc_that_has_just_returned_lets_its_copies_catch_up() -> None:
     dc = Member()
-    dc.narrator.on_join("n1", dc.now_ms)
+    dc.narrator.work.on_join("n1", dc.now_ms)
     assert dc.tells(replace(GOOD, idle=False), 100) == dc.tells(having(BEHIND), 900) == []
     assert dc.tells(having(BEHIND), 1) == [BEHIND.cause]
 
@@ -201,7 +208,7 @@ def test_a_switchover_or_a_start_excuses_the_copies_of_its_service(before: Servi
 
 def with_quorum_again() -> Member:
     dc = Member()
-    dc.narrator.lost["n2"] = dc.now_ms
+    dc.narrator.work.lost["n2"] = dc.now_ms
     dc.sees(CRASHED)
     alone = Picture(problems=(Problem("no-quorum", "", "error", "n1 has no quorum. shop is down."),), quorate=False)
     assert dc.tells(alone, 30) == ["n1 has no quorum. shop is down."]

@@ -27,12 +27,13 @@ from crm.console.pages import grid
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.events.availability import State
+from crm.health.codes import Code
 from crm.policy import forecast, inject, parts
 from crm.shell import main
 from crm.verbs import availability, resources
 from crm.verbs.documents import DocumentTarget
-from crm.verbs.status.findings import Code
 from crm.verbs.status.read import read
+from messaging.risk import Risk
 
 BOTH = ("n1", "n2")
 SITE = """
@@ -260,8 +261,9 @@ def lacking_room(site, code):
     unfit = Obstacle(Unmet.HOST_UNFIT, "write /var/tmp/1: no space left on device")
     rounds.on_result(rounds.entries[Topic.FOLDERS, "files"], Result([unfit]), 0)
     board.post("n2", json.loads(json.dumps(rows_of(rounds, 0))), 0)
-    risks = ["n2 cannot save the configuration: No space left on device", "the tie-breaker does not answer"]
-    daemon = {"node": "n1", "dc": "n1", "quorum": {"quorate": True, "risks": risks}, "view": {"id": "1"}}
+    risks = [Risk("n2 cannot save", "unsaved", ["n2"]), Risk("the tie-breaker is silent", "tie-breaker", ["n2"])]
+    facts = {"n1": {"risks": [each.to_json() for each in risks]}}
+    daemon = {"node": "n1", "dc": "n1", "quorum": {"quorate": True}, "view": {"id": "1"}, "member_facts": facts}
     return {**daemon, "conditions": board.described(0)}
 
 
@@ -275,8 +277,9 @@ def test_a_full_disk_names_its_services_and_explains_only_their_findings(code, e
     def about(subject):
         return [each for each in problems if each.subject == subject]
 
-    (disk,) = set(about("n2"))
-    assert "It has data of shop " in disk.cause and "of the cluster" in disk.cause and not disk.expected
+    disks = " ".join(each.cause for each in about("n2") if not each.expected)
+    assert "It has data of shop " in disks and "of the cluster" in disks
+    assert {"on n2 is the likely cause" in each.remedy for each in about("mirror")} == {explained}
     assert [each.expected for each in about("files")] == [explained]
     assert [each.expected for each in about("mirror")] == [explained, explained]
     assert all(each.cause.endswith("mirror is part of shop.") for each in about("mirror"))

@@ -105,7 +105,7 @@ def test_a_ban_by_command_hides_no_lack():
 
 
 def test_a_node_that_does_not_join_at_boot_is_only_a_notice():
-    assert conditions.of_cluster(Obstacle(Unmet.NOT_AT_BOOT, "x", node="n1")).level == "notice"
+    assert conditions.of_cluster(Obstacle(Unmet.NOT_AT_BOOT, "x", node="n1")).severity == "notice"
 
 
 def test_facts_are_compared_between_the_nodes():

@@ -146,11 +146,11 @@ def test_work_on_a_node_in_maintenance_is_no_finding():
 def messages(*phases):
     """Return the alerts of each phase, which is a number of seconds and the results by node."""
     cib, incidents, now_s, told = cluster(), Incidents(), NOW, []
-    narrator = Narrator("n1", incidents, Gaps())
+    narrator = Narrator(incidents, Gaps())
     for seconds, results in phases:
         about = overview(cib, **results)
         about["conditions"] = {node: [r for r in rows if r["checked"]] for node, rows in about["conditions"].items()}
-        picture = Picture.decode(picture_of(cib, about, NOW).encode())
+        picture = Picture.decode(picture_of(cib, about, NOW, list(incidents.current())).encode())
         for _ in range(seconds):
             narrator.on_picture(picture, ["chat/1"], lambda _: False, (now_s := now_s + 1) * 1000)
         incidents.settle("chat/1", owed := incidents.owed().get("chat/1", []))

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from crm.verbs.status.findings import Code
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.verbs.status.headline import Health, headline
 from crm.verbs.status.model import (
     ON_LOST_NODE,
@@ -13,13 +15,10 @@ from crm.verbs.status.model import (
     Ban,
     Cause,
     ClusterStatus,
-    Effect,
     FailCount,
     Failure,
     Fencing,
-    Level,
     NodeStatus,
-    Notice,
     ResourceStatus,
     State,
 )
@@ -80,15 +79,15 @@ def test_many_failed_services_are_counted() -> None:
 
 def test_without_quorum_that_is_the_reason() -> None:
     text = "No quorum: 1 of 3 votes. no-quorum-policy=stop: all resources are stopped."
-    notice = Notice(Level.ERROR, text, effect=Effect.NOTHING_STARTS, code=Code.NO_QUORUM)
+    notice = Finding(Code.NO_QUORUM, Level.ERROR, "", text)
     nodes = (NODES[0], replace(NODES[1], state="UNCLEAN"))
-    found = headline(cluster(service("web", State.STOPPED), quorate=False, notices=(notice,), nodes=nodes))
+    found = headline(cluster(service("web", State.STOPPED), quorate=False, found=(notice,), nodes=nodes))
     assert (found.health, found.text) == (Health.DOWN, "web is down")
     assert found.reason.startswith(
         "n2 is lost, and services may run only where more than half of the votes are. No quorum"
     )
     assert found.steps == ("Switch n2 on, or repair the network to it.",)
-    running = headline(cluster(service("web", State.STARTED, "n1"), quorate=False, notices=(notice,)))
+    running = headline(cluster(service("web", State.STARTED, "n1"), quorate=False, found=(notice,)))
     assert (running.health, running.text) == (Health.DOWN, "web runs")
 
 
@@ -96,10 +95,10 @@ def test_a_service_on_a_lost_node_is_down_and_the_notice_has_the_steps() -> None
     """The service is unavailable, although the CIB still lists it as started."""
     hint = "Only if you have made sure that n2 is off:  crm node clearstate n2"
     text = f"{WAITS}n2 must be fenced, and 5 attempts have failed: power: refused."
-    notice = Notice(Level.ERROR, text, f"{REPAIR_FENCING}\n{hint}", Effect.WAITS, ("n2",))
+    notice = Finding(Code.FENCING_WAITS, Level.ERROR, "n2", text, f"{REPAIR_FENCING}\n{hint}")
     nodes = (NODES[0], replace(NODES[1], state="UNCLEAN"))
     web = service("web", State.STARTED, "n2", flags=(ON_LOST_NODE,))
-    found = headline(cluster(web, service("db", State.STARTED, "n1"), nodes=nodes, notices=(notice,)))
+    found = headline(cluster(web, service("db", State.STARTED, "n1"), nodes=nodes, found=(notice,)))
     assert (found.health, found.text, found.steps[-1]) == (Health.DOWN, "web is down", hint)
     assert found.steps[0].startswith("If you can repair the fence device")
     assert found.reason.startswith("it ran on n2, and the connection to n2 is lost")
@@ -108,8 +107,8 @@ def test_a_service_on_a_lost_node_is_down_and_the_notice_has_the_steps() -> None
 def test_a_service_that_waits_for_a_ticket_says_so() -> None:
     hint = "Only if no other site holds T:  crm site ticket grant T"
     reason = "ticket T is not granted to this site"
-    notice = Notice(Level.WARNING, f"{WAITS}db, web: {reason}.", hint, Effect.WAITS, ("db", "web"), reason)
-    found = headline(cluster(service("web", State.STOPPED), notices=(notice,)))
+    notice = Finding(Code.TICKET_MISSING, Level.WARNING, "web", f"{WAITS}db, web: {reason}.", hint, reason=reason)
+    found = headline(cluster(service("web", State.STOPPED), found=(notice,)))
     assert (found.reason, found.steps) == ("ticket T is not granted to this site", (hint,))
 
 
@@ -121,14 +120,15 @@ def test_a_forgotten_ban_is_named_with_the_command_that_ends_it() -> None:
 
 
 def test_an_unrelated_notice_is_not_given_as_the_reason_for_a_failure() -> None:
-    risk = Notice(
+    risk = Finding(
+        Code.NODE_NEVER_JOINED,
         Level.ERROR,
+        "n3",
         "n3 is listed in vigil.toml and has never joined.",
         "Let it join:  crm cluster invite n3",
-        about=("n3",),
     )
     failure = Failure("web", "n1", "start", 0, 1, "error", "port in use", 940)
-    found = headline(cluster(service("web", State.STOPPED), notices=(risk,), failures=(failure,)))
+    found = headline(cluster(service("web", State.STOPPED), found=(risk,), failures=(failure,)))
     assert found.reason == "n1 cannot start it: port in use"
 
 

@@ -21,7 +21,7 @@ from crm.console.pages.overview import LATELY_S, Overview, explained, lately, or
 from crm.console.pages.resource import alike
 from crm.console.plain_events import sentence
 from crm.verbs.documents import DocumentTarget
-from crm.verbs.status.model import ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
+from crm.verbs.status.model import ClusterStatus, Failure, Fencing, NodeStatus, ResourceStatus, State
 from crm.verbs.status.remedy import Step
 
 
@@ -95,11 +95,9 @@ def test_a_group_says_which_part_is_missing(states: tuple[State, ...], text: str
     assert looks == (["good"] if text.startswith("Started") else ["down"] if "Incomplete" in text else [])
 
 
-def status(*resources: ResourceStatus, notices: tuple[Notice, ...] = ()) -> ClusterStatus:
+def status(*resources: ResourceStatus) -> ClusterStatus:
     nodes = (NodeStatus("n1", "1", "member", "standby", dc=True), NodeStatus("n2", "2", "member", "online"))
-    return ClusterStatus(
-        "c", "n1", True, "n1", True, "", "", "0", "", 1000, nodes=nodes, resources=resources, notices=notices
-    )
+    return ClusterStatus("c", "n1", True, "n1", True, "", "", "0", "", 1000, nodes=nodes, resources=resources)
 
 
 def test_the_overview_says_what_standby_means() -> None:

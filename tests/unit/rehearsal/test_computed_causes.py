@@ -105,7 +105,7 @@ def test_each_client_shows_the_error_of_the_service_that_keeps_another_down() ->
     assert status.causes == (Cause("ip", services=("db",)),)
     assert (head.text, head.about, head.reason) == ("db and ip are down", "db", f"a and b cannot start it: {FULL}")
     assert notice is not None
-    assert FULL in notice.text
+    assert FULL in notice.cause
     (victim,) = (each for each in status.verdict.findings if each.subject == "ip")
     assert victim.cause == f"ip is down: it needs db, which is down, and db failed on a and b: {FULL}."
     assert FULL in " ".join(answer(cib, NOW, "ip").lines())

@@ -66,9 +66,9 @@ def test_an_error_of_a_program_is_no_reason() -> None:
             quorate=True,
             live=True,
         )
-        if WAITS in each.text
+        if WAITS in each.cause
     )
-    assert "Its settings:  crm resource param power show" in notice.hint.splitlines()
+    assert "Its settings:  crm resource param power show" in notice.remedy.splitlines()
 
 
 def test_fencing_that_is_under_way_needs_no_operator() -> None:
@@ -124,9 +124,9 @@ def test_repairing_the_fence_device_is_proposed_before_manual_confirmation() -> 
     (notice,) = [
         each
         for each in notices.read(unpack(cib, NOW, masked=False), about, quorate=True, live=True)
-        if WAITS in each.text
+        if WAITS in each.cause
     ]
-    assert notice.hint.splitlines()[0] == REPAIR_FENCING
+    assert notice.remedy.splitlines()[0] == REPAIR_FENCING
     lines = answer(cib, NOW, "web", None, about).lines()
     repair = next(line for line in lines if line.startswith(REPAIR_FENCING))
     assert repair.endswith("crm configure show power")

@@ -19,6 +19,7 @@ from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.verbs.resources import state_in
 from crm.verbs.status import routes
+from crm.verbs.status.model import as_notices
 from crm.wizards import plans, recipes
 from messaging.tiebreak.ping import checksum
 
@@ -132,7 +133,7 @@ def notices(sessions: str, *outcomes: str) -> list[tuple[str, str]]:
             f'</transient_attributes><lrm id="{number}"><lrm_resources>{history}</lrm_resources></lrm></node_state>'
         )
         cib.find("status").append(etree.fromstring(node))
-    return [(each.level, each.code) for each in routes.read(state_in(cib))]
+    return [(each.level, each.code) for each in as_notices(routes.read(state_in(cib)))]
 
 
 def test_a_withdrawn_route_is_an_error_only_on_the_last_node() -> None:

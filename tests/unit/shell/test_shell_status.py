@@ -11,10 +11,11 @@ from lxml import etree
 from crm.cib import xml
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
+from crm.health.row import Level
 from crm.policy import inject
 from crm.shell.status.render import ASCII, Style, render
 from crm.verbs.status.headline import headline
-from crm.verbs.status.model import ClusterStatus, Level, State
+from crm.verbs.status.model import ClusterStatus, State
 from crm.verbs.status.read import read
 
 NOW = 1_900_000_000
@@ -107,6 +108,8 @@ def running() -> etree._Element:
     happened(root, "2", "pages", "start", 0)
     happened(root, "2", "data", "start", 0)
     happened(root, "1", "data", "promote", 0, call=2)
+    scores = etree.SubElement(root.find("configuration/nodes/node[@id='2']"), "instance_attributes", id="scores")
+    etree.SubElement(scores, "nvpair", id="score", name="master-data", value="5")
     return root
 
 

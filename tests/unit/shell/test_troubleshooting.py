@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from crm.health.codes import Code
 from crm.manual import terminal, topics
 from crm.shell.commandline.tree import run
-from crm.verbs.status.findings import Code
 
 CODES = sorted(set(Code) - {Code.OTHER})
 

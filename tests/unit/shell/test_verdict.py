@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import re
 from pathlib import Path
 from typing import Any
@@ -15,9 +14,9 @@ from crm.cib.brief import brief
 from crm.console.stories import tell
 from crm.daemon.metrics import outdated
 from crm.gateway import messages
+from crm.health.codes import Code
 from crm.metrics import exposition, health
 from crm.shell.cluster.health import lines
-from crm.verbs.status.findings import Code
 from crm.verbs.status.headline import headline
 from crm.verbs.status.merge import is_enough, merged
 from crm.verbs.status.read import read
@@ -137,10 +136,3 @@ def test_history_reports_a_recovery_only_if_it_was_complete(
     records = [{**each, "node": "n1", "order": n, "time_ms": 1000 * n} for n, each in enumerate(events)]
     story = tell("c", records, read(cluster(runs=runs), OVERVIEW, NOW))
     assert (story.back, story.setback, bool(story.away_ms)) == (back, setback, bool(back))
-
-
-def test_every_notice_has_a_code() -> None:
-    for path in (ROOT / "crm/verbs/status").glob("*.py"):
-        for call in ast.walk(ast.parse(path.read_text())):
-            if isinstance(call, ast.Call) and ast.unparse(call.func) == "Notice":
-                assert "code" in {each.arg for each in call.keywords}, f"{path}:{call.lineno}"

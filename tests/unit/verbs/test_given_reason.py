@@ -27,4 +27,4 @@ def test_status_has_the_reason_of_the_last_change(client: str, age_s: int, expec
     document.set("update-origin", "n2")
     document.set("cib-last-written", time.ctime(time.time() - age_s))
     found = notices.read(state_in(document), {}, quorate=True, live=False)
-    assert [each.text for each in found if each.text.startswith("Last change")] == expected
+    assert [each.cause for each in found if each.cause.startswith("Last change")] == expected

@@ -17,7 +17,9 @@ from crm.commands.nodes import Online
 from crm.commands.resources import Cleanup
 from crm.commands.values import SetValue
 from crm.console.advice import Offer, advice
-from crm.verbs.status.findings import Code, Finding, Level
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import Level
 from crm.verbs.status.remedy import Layout, Remedy, Step, on_nodes
 
 ROOT = Path(__file__).resolve().parents[3]

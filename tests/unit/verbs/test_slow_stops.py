@@ -22,7 +22,7 @@ def status(took_ms: str, timeout: str) -> list[str]:
     )
     assert recorded(document)["data", "stop"] == int(took_ms)
     found = notices.read(state_in(document), {}, quorate=True, live=False)
-    return [each.text for each in found if "last stop" in each.text]
+    return [each.cause for each in found if "last stop" in each.cause]
 
 
 def test_status_names_a_slow_stop_until_it_gets_more_time() -> None:

@@ -3,22 +3,23 @@
 - A service that does not run has a finding: it is down, stopped on purpose, or in maintenance.
 - A service that is called down does not run within the reach of the node that says so.
 - The health is not good while a service is down or a member is missing.
+- The members of one view have the same findings.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from lxml import etree
 
+from crm.health.codes import Code
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.statements import truth
 from crm.simulator.cluster.statements.terminal import Terminal
 from crm.simulator.cluster.world import ClusterWorld
 from crm.verbs import target
-from crm.verbs.status.findings import Code
 from crm.verbs.status.read import read
 
 _HAS_ROLE: Final = etree.XPath("configuration/resources/*[@id=$name]//nvpair[@name='target-role' and @value=$role]")
@@ -43,7 +44,22 @@ def check(world: ClusterWorld, terminal: Terminal) -> None:
             raise Violation(f"{wrong}: {name} is down, but {'the health is good' if told else 'no finding says so'}")
     if status.good and len(side) < len(world.boxes):
         raise Violation(f"{wrong}: a member is missing, but the health is good")
+    _compare(world, [Terminal(world, each) for each in truth.members(world) if each in side])
     world.watch.counts.statements["verdicts"] += 1
+
+
+def _compare(world: ClusterWorld, terminals: Sequence[Terminal]) -> None:
+    def findings(terminal: Terminal) -> set[str]:
+        status = read(target.read(terminal), terminal.call("status"), int(world.wall_s()))
+        return {" ".join((each.severity, *each.identity)) for each in status.verdict.problems}
+
+    def differences() -> set[str]:
+        found = list(map(findings, terminals))
+        return set().union(*found).difference(set.intersection(*found))
+
+    # The first round of questions lets each member look at itself, as its timer does in a real daemon.
+    if len(terminals) > 1 and differences() and (odd := differences()):
+        raise Violation(f"wrong verdict: only some members have the findings {truth.listed(odd)}")
 
 
 def _serves(boxes: Iterable[Box], parts: set[str], promoted: Collection[str]) -> bool:

@@ -1,0 +1,44 @@
+"""Applies to findings what only the whole status knows: which are accepted, and which follow from a bad disk."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from crm.cib.acceptances import FOREVER
+from crm.commands.findings import Unaccept
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.row import After, Level
+from crm.verbs.status.model import ClusterStatus
+from crm.verbs.status.remedy import Remedy, Step
+from crm.verbs.status.services import owners
+
+
+def assessed(status: ClusterStatus, findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings with their acceptances and causes. A second call changes nothing."""
+    full = (_accepted(status, each) for each in status.found if each.code is Code.DISK_FULL)
+    disks = [each for each in full if not each.accepted]
+    found = [_accepted(status, each) for each in findings]
+    return list(_after_disks(status, disks, found)) if disks else found
+
+
+def _accepted(status: ClusterStatus, finding: Finding) -> Finding:
+    if not (status.acceptances and finding.is_acceptable and (end := status.acceptances.get(finding.id))):
+        return finding
+    return finding.accept("for good" if end == FOREVER else f"until {end}", Step("To undo that", Unaccept(finding.id)))
+
+
+def _after_disks(status: ClusterStatus, disks: Sequence[Finding], findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the findings. Those that a disk explains get its remedy, because their own would mislead."""
+    service_of = owners(status)
+    # The service "" is the cluster, with its own files.
+    stored = {(each.node, service_of.get(each.subject, "")) for each in status.checks if each.lacks_room}
+    for each in findings:
+        near = (disk for disk in disks if each.node in ("", disk.node))
+        disk = next((disk for disk in near if (disk.node, service_of.get(each.subject, "")) in stored), None)
+        if disk is None or After.DISK not in each.row.after or each.severity is Level.NOTICE:
+            yield each
+        else:
+            first = Step(f"The disk of {disk.item} on {disk.node} is the likely cause.")
+            yield replace(each, explained_by=disk.id, remedy=Remedy(first, disk.remedy))
