@@ -65,6 +65,7 @@ def others(addresses: Collection[str]) -> list[Obstacle]:
             Unmet.ADDRESS_TAKEN,
             f"another machine ({mac}) also has the address {min(ips)}{' and more' * (len(set(ips)) > 1)}",
             "keep the address. Remove it from the other machine, or stop keepalived there",
+            item=mac,
         )
         for mac, ips in sorted(found.items())
         if mac not in own

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
-from typing import Any
+from typing import Any, Self
 
 
 class Unmet(StrEnum):
@@ -46,6 +47,18 @@ class Unmet(StrEnum):
     """A member of another version has reported it."""
 
 
+class Cause(str):
+    """A sentence that knows the `item` of its obstacle, from a function whose other callers only print it."""
+
+    __slots__ = ("item",)
+    item: str
+
+    def __new__(cls, text: str, item: object = "") -> Self:
+        made = super().__new__(cls, text)
+        made.item = str(item)
+        return made
+
+
 @dataclass(frozen=True, slots=True)
 class Obstacle:
     """A condition that does not hold. Texts begin in lower case, have no full stop, and call the node "it"."""
@@ -63,6 +76,10 @@ class Obstacle:
     """Another node, or a device, that it concerns."""
     item: str = ""
     """The port, account, setting or other thing that tells it from obstacles with the same code, path and node."""
+
+    def __post_init__(self) -> None:
+        if isinstance(self.cause, Cause) and not self.item:
+            object.__setattr__(self, "item", self.cause.item)
 
     @property
     def thing(self) -> str:
@@ -94,6 +111,14 @@ def complete(answer: Any) -> None:
     found = tuple(map(Obstacle.of, answer.obstacles or answer.problems))
     object.__setattr__(answer, "obstacles", found)
     object.__setattr__(answer, "problems", tuple(map(str, found)))
+
+
+def told_apart(obstacles: Iterable[Obstacle]) -> Iterator[Obstacle]:
+    """Yield the obstacles of one check. Those with equal fields get numbers, so that none hides behind another."""
+    seen = Counter[tuple[str, ...]]()
+    for each in dict.fromkeys(obstacles):
+        seen[key := (each.code, each.thing, each.about)] += 1
+        yield each if seen[key] == 1 else replace(each, item=f"{each.thing}#{seen[key]}")
 
 
 def names_in(accepted: str) -> list[str]:

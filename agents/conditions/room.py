@@ -56,6 +56,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
     for path, is_written in (dict.fromkeys(used, False) | dict.fromkeys(written, True)).items():
         try:
             place, disk = Path(os.path.realpath(path)), os.statvfs(path)
+            _ask_file_system(path)
         except OSError as error:  # Other conditions say whether it has to exist.
             if error.errno in _LOST:
                 cause = f"the disk of {path} is lost: {error.strerror}"
@@ -65,6 +66,15 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
         if is_written or not disk.f_flag & os.ST_RDONLY or _was_writable(point):
             found[point] = judge(point, disk, warned=point in warned)
     return list(filter(None, found.values()))
+
+
+def _ask_file_system(path: str) -> None:
+    """Raise OSError if ext4 or XFS has shut down after an error of its disk. statvfs(3) still answers then."""
+    try:
+        os.getxattr(path, "user.vigil")
+    except OSError as error:
+        if error.errno == errno.EIO:
+            raise
 
 
 def _was_writable(point: str) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from agents.conditions.obstacle import Obstacle, Unmet
+from agents.conditions.obstacle import Cause, Obstacle, Unmet
 from agents.guests import run_line, storage
 from agents.guests.facts import LOCAL, Copy, Fitness, Order
 from agents.guests.programs import TooSlow, Wrecked, call, described
@@ -64,19 +64,21 @@ def check(order: Order) -> Fitness:
     found = [Obstacle(Unmet.HOST_UNFIT, each) for each in _missing(options)]
     if not image:
         cause = f"it lacks the image {order.parameters['image']}"
-        found.append(Obstacle(Unmet.SOFTWARE_MISSING, cause, "get it with podman pull or podman load"))
+        found.append(Obstacle(Unmet.SOFTWARE_MISSING, cause, "get it with podman pull or podman load", item="image"))
     own, _ = run_line.parse(shlex.split(copy.parameters["options"] if (copy := find(order)).parameters else ""))
     held = {port for _, port in run_line.tcp_ports(own) if copy.running}
     ports = [port for host, port in run_line.tcp_ports(options) if port not in held and _is_in_use(host, port)]
-    found += [Obstacle(Unmet.PORT_TAKEN, f"another program has the port {port}") for port in ports]
+    found += [Obstacle(Unmet.PORT_TAKEN, f"another program has the port {port}", item=str(port)) for port in ports]
     declared = {*(image.get("Config", {}).get("Volumes") or ()), *(inside for _, inside, _ in mounts)}
     for inside in sorted({*map(Path, declared)} - {Path(inside) for source, inside, _ in mounts if source}):
         cause = f"each start would lose the data in {inside}"
-        found.append(Obstacle(Unmet.BAD_SETTING, cause, f"expected --volume FOLDER:{inside}"))
+        found.append(Obstacle(Unmet.BAD_SETTING, cause, f"expected --volume FOLDER:{inside}", item=str(inside)))
     files = [value for name, value in options if name == "env-file"]
     relative = [each for each in files if each[:1] != "/"] + [each for each, _, _ in mounts if each[:1] == "."]
     for each in relative:
-        found.append(Obstacle(Unmet.BAD_SETTING, f"{each} is a relative path", "expected one that begins with /"))
+        found.append(
+            Obstacle(Unmet.BAD_SETTING, f"{each} is a relative path", "expected one that begins with /", item=each)
+        )
     return Fitness(
         obstacles=found,
         storage={
@@ -98,7 +100,7 @@ def _missing(options: Sequence[run_line.Option]) -> Iterator[str]:
             except TooSlow:
                 raise
             except AgentFailure:
-                yield f"it lacks podman's {kind} {name}"
+                yield Cause(f"it lacks podman's {kind} {name}", f"{kind}:{name}")
 
 
 def _is_in_use(host: str, port: int) -> bool:

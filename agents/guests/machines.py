@@ -13,7 +13,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from agents.conditions.obstacle import Obstacle, Unmet
+from agents.conditions.obstacle import Cause, Obstacle, Unmet
 from agents.guests import storage
 from agents.guests.definition import Definition, unpack
 from agents.guests.domain import Domain
@@ -97,17 +97,17 @@ def _hardware(domain: Element, processor: str) -> Iterator[str]:
     kind += [f"--{name}={value}" for each in domain.iterfind("os/type") for name, value in each.items()]
     emulator = domain.findtext("devices/emulator", "")
     if why := _refusal("domcapabilities", *kind, f"--emulatorbin={emulator}"):
-        yield f"it cannot run this kind of machine: {why}"
+        yield Cause(f"it cannot run this kind of machine: {why}", "emulator")
     elif processor and domain.get("type") == "kvm":
         compare = ("hypervisor-cpu-compare", "/dev/stdin", *kind, f"--emulator={emulator}", "--error")
         if why := _refusal(*compare, text=processor):
-            yield f"its processor lacks features of the machine's: {why}"
+            yield Cause(f"its processor lacks features of the machine's: {why}", "processor")
     needed_mib = int(domain.findtext("currentMemory", "0")) >> 10
     if needed_mib > (own_mib := os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20):
-        yield f"it has {own_mib} MiB of memory; the machine needs {needed_mib} MiB"
+        yield Cause(f"it has {own_mib} MiB of memory; the machine needs {needed_mib} MiB", "memory")
     for secret in domain.iterfind("devices/disk//secret[@uuid]"):
         if why := _refusal("secret-dumpxml", "--secret", secret.get("uuid", "")):
-            yield f"it lacks the key of a disk: {why}"
+            yield Cause(f"it lacks the key of a disk: {why}", secret.get("uuid"))
 
 
 def _processor(host: Element) -> str:
@@ -120,9 +120,9 @@ def _networks(domain: Element) -> Iterator[Obstacle]:
         if network := source.get("network"):
             if network not in virsh("net-list", "--name", "--autostart").splitlines():
                 cause = f"libvirt's network {network} must be active and start at boot"
-                yield Obstacle(Unmet.NO_NETWORK, cause, "see", "virsh net-list --all")
+                yield Obstacle(Unmet.NO_NETWORK, cause, "see", "virsh net-list --all", item=network)
         elif (link := source.get("bridge") or source.get("dev")) and not Path("/sys/class/net", link).exists():
-            yield Obstacle(Unmet.NO_NETWORK, f"the network interface {link} is missing")
+            yield Obstacle(Unmet.NO_NETWORK, f"the network interface {link} is missing", item=link)
 
 
 def _namesake(domain: Element, name: str) -> Iterator[Obstacle]:

@@ -51,27 +51,29 @@ def _arrangements(check: Check, found: Unit) -> Iterator[Obstacle]:
     for action, needed_s, effect in (("start", found.start_s, "fails"), ("stop", found.stop_s, "gets the node fenced")):
         if 0 < (limit_s := check.given["timeouts_s"].get(action, 0)) < needed_s:
             cause = f"systemd gives {found.name} {needed_s} s to {action}, but a {action} of over {limit_s} s {effect}"
-            yield Obstacle(Unmet.TIMEOUT_SHORT, cause, "to raise the cluster's timeout", f"crm protect {found.name}")
+            yield Obstacle(
+                Unmet.TIMEOUT_SHORT, cause, "to raise the cluster's timeout", f"crm protect {found.name}", item=action
+            )
 
 
 def _of_parts(check: Check, found: Unit) -> Iterator[Obstacle]:
     for part in found.dead_parts:
-        yield Obstacle(Unmet.PART_DOWN, f"its part {part} does not run", "see", f"systemctl status {part}")
+        yield Obstacle(Unmet.PART_DOWN, f"its part {part} does not run", "see", f"systemctl status {part}", item=part)
     if check.given["cloned"]:
         return
     for part in found.loose_parts if found.running else ():
         cause = f"{part} does not stop with {found.name}, so it can run on two nodes"
-        yield Obstacle(Unmet.PART_STAYS, cause, f"give it PartOf={found.name}", f"systemctl edit {part}")
+        yield Obstacle(Unmet.PART_STAYS, cause, f"give it PartOf={found.name}", f"systemctl edit {part}", item=part)
     for part in found.enabled_parts:
         cause = f"systemd starts its part {part} at boot, so it can run on two nodes"
-        yield Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {part}")
+        yield Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {part}", item=part)
 
 
 def _taken_ports(check: Check, found: Unit) -> Iterator[Obstacle]:
     for host, port in () if found.running else check.given["listens"]:
         if any(each.port == port and (each.host == host or "" in (each.host, host)) for each in _listeners()):
             cause = f"another program has the port {port}, which {found.name} needs"
-            yield Obstacle(Unmet.PORT_TAKEN, cause, "to find it", f"ss -ltnp sport = {port}")
+            yield Obstacle(Unmet.PORT_TAKEN, cause, "to find it", f"ss -ltnp sport = {port}", item=str(port))
 
 
 def address(check: Check) -> Result:

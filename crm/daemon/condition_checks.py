@@ -46,7 +46,7 @@ POST_MS_PER_CHECK: Final = 8
 """Large clusters share their results less often, but at least once in each quick period."""
 PATIENCE_S: Final = 0.1
 """Time after which the next quick check begins beside one that has not ended."""
-_PROGRAMS: Final = {"agents.inspections": INSPECTED, "crm.shell.cluster.own_checks": RARE}
+_PROGRAMS: Final = {"agents.inspections": INSPECTED, "crm.node_checks": RARE}
 _POST: Final = "conditions.post"
 _REPEAT: Final = "checks.repeat"
 

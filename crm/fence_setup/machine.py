@@ -81,7 +81,7 @@ def lasting() -> list[Obstacle]:
     in_use = settings.read().get("SBD_DEVICE") and Path("/run/systemd/system").is_dir()
     if in_use and not _failure("systemctl", "is-active", WATCHER) and _failure("systemctl", "is-enabled", WATCHER):
         cause = f"{WATCHER} does not start at boot, so this node would then obey no poison pill"
-        return [Obstacle(Unmet.BAD_SETTING, cause, "Enable it", f"systemctl enable {WATCHER}")]
+        return [Obstacle(Unmet.BAD_SETTING, cause, "Enable it", f"systemctl enable {WATCHER}", item=WATCHER)]
     return []
 
 

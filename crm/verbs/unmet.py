@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from agents.conditions import comparing
 from agents.conditions.check import SCRIPTS, Result, Topic, lacks_network
-from agents.conditions.obstacle import Obstacle, Unmet, missing, names_in
+from agents.conditions.obstacle import Obstacle, Unmet, missing, names_in, told_apart
 from crm.policy import parts
 from crm.policy.model import INFINITY, ClusterState, Primitive
 
@@ -114,7 +114,7 @@ class Results:
         for check in checks:
             own = self._results[check].obstacles
             absent = sorted({*comparing.absent_files(files, check.node)} - {each.path for each in own})
-            for each in (*own, *(missing(check.subject, "file", path) for path in absent)):
+            for each in (*told_apart(own), *(missing(check.subject, "file", path) for path in absent)):
                 yield check, each.on(check.node)
         if len(checks) > 1:
             oldest = replace(max(checks, key=lambda each: each.age_s), node="")

@@ -255,13 +255,17 @@ ALLOWED: dict[str, set[str]] = {
         *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
         *("agents", "agents.durations"),
     },
+    "crm.node_checks": {
+        *("agents", "agents.dataclass_cache", "messaging"),
+        *("crm.api", "crm.cib", "crm.config", "crm.fence_setup", "crm.verbs"),
+    },
     "crm.installation": {"agents", "crm.warm"},
     "crm.shell": {
         "agents.dataclass_cache",
         "crm.work",
         "crm.node_steps",
         *("crm.keepalived", "agents.preparation.job"),
-        "crm.installation",
+        *("crm.installation", "crm.node_checks"),
         "crm.manual",
         "crm.fence_setup",
         "crm.availability",

@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from crm.api.client import socket_path
 from crm.api.errors import ApiError
+from crm.node_checks.processes import by_name, is_daemon, lack_vigild
 from crm.shell.cluster import service
 from crm.shell.session import LiveSession, ShellError
 
@@ -28,7 +28,7 @@ POLL_S: Final = 0.05
 
 def bring_up(shell: Shell, config: str) -> None:
     """Start the daemons, and return when they answer. Raise ShellError with the end of their log if they do not."""
-    from crm.shell.cluster import usable
+    from crm.node_checks import usable
 
     if problems := usable.problems(load(config)):
         raise ShellError("the daemons of this node cannot start", tuple(problems))
@@ -116,54 +116,22 @@ def is_leaving(session: LiveSession) -> bool:
 
 def running_processes(run_dir: str | None) -> list[int]:
     """Return the process ids of this node's vigild and its children. They end shortly after the socket is closed."""
-    return list(_processes(run_dir).values())
+    return list(by_name(run_dir).values())
 
 
 def are_started(run_dir: str | None) -> bool:
     """Return whether the daemons run or are about to. `systemctl start` returns before vigild has written its id."""
-    return bool(_processes(run_dir)) or (not service.why_not() and service.state() in ("active", "activating"))
-
-
-def lack_vigild(run_dir: str | None) -> bool:
-    """Return whether this node's daemons have outlived their vigild.
-
-    Nobody restarts them then. systemd takes the service for stopped, so a shutdown kills them, and the node is fenced.
-    """
-    found = _processes(run_dir)
-    return bool(found) and "vigild" not in found
+    return bool(by_name(run_dir)) or (not service.why_not() and service.state() in ("active", "activating"))
 
 
 def end_without_vigild(run_dir: str | None) -> None:
     """Do what vigild would do when the crm has left the cluster: end messaging after it."""
-    found = _processes(run_dir)
+    found = by_name(run_dir)
     if "vigild" in found or "messaging" not in found:
         return
     await_end([found["crm"]] if "crm" in found else [])
     with contextlib.suppress(ProcessLookupError):
         os.kill(found["messaging"], signal.SIGTERM)
-
-
-def _processes(run_dir: str | None) -> dict[str, int]:
-    found = {}
-    for name in ("vigild", "messaging", "crm"):
-        try:
-            number = int((Path(socket_path(run_dir)).parent / f"{name}.pid").read_text("ascii").split()[0])
-        except (OSError, ValueError, IndexError):
-            continue
-        if _runs(number):
-            found[name] = number
-    return found
-
-
-def _runs(process: int) -> bool:
-    """Return whether the process is one of our daemons.
-
-    Another program may have got the id of a daemon that has ended.
-    """
-    try:
-        return any(word in Path(f"/proc/{process}/cmdline").read_bytes() for word in (b"vigild", b"messaging", b"crm."))
-    except OSError:
-        return False
 
 
 def await_answer(session: LiveSession, processes: list[int]) -> bool:
@@ -173,7 +141,7 @@ def await_answer(session: LiveSession, processes: list[int]) -> bool:
     """
     deadline = time.monotonic() + START_LIMIT_S
     while not answers(session):
-        if not any(map(_runs, processes)):
+        if not any(map(is_daemon, processes)):
             return False
         if time.monotonic() > deadline:
             raise ShellError("the daemons of this node run, but do not answer; to end them:  systemctl stop vigild")
@@ -188,7 +156,7 @@ def await_end(processes: list[int]) -> None:
     """
     deadline = time.monotonic() + STOP_LIMIT_S
     managed = service.owns(processes)
-    while any(map(_runs, processes)) or (managed and service.is_active()):
+    while any(map(is_daemon, processes)) or (managed and service.is_active()):
         if time.monotonic() > deadline:
             raise ShellError(f"the daemons of this node have not ended within {STOP_LIMIT_S:.0f} s")
         time.sleep(POLL_S)

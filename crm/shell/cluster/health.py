@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import Final
 
 from agents.conditions.check import Topic
-from agents.conditions.obstacle import Obstacle, Unmet
+from agents.conditions.obstacle import Obstacle, Unmet, told_apart
 from crm.api.errors import PERMISSION_DENIED, ApiError
 from crm.health.codes import Code
 from crm.health.finding import Finding, Verdict
 from crm.health.row import Heading, Level
-from crm.shell.cluster import own_conditions
+from crm.node_checks import own_conditions
 from crm.shell.cluster.level import program
 from crm.shell.shell import Shell
 from crm.verbs.status import conditions
@@ -100,4 +100,4 @@ def _of_this_machine(shell: Shell, status: ClusterStatus, known: Sequence[Obstac
         with suppress(ApiError):  # The other members and the alerts then learn it in the next round.
             shell.live.call("checks.repeat", kind=kind)
     named = conditions.subjects_of(status.found)
-    yield from (conditions.of_cluster(each.on(status.here)) for each in found if each.about not in named)
+    yield from (conditions.of_cluster(each.on(status.here)) for each in told_apart(found) if each.about not in named)

@@ -337,7 +337,7 @@ def check(context: typer.Context, config: ConfigPath = CONFIG) -> None:
     """Check this node's configuration file and keys, and say what is wrong."""
     from crm import config as configuration
     from crm.config import hosts
-    from crm.shell.cluster import usable
+    from crm.node_checks import usable
 
     problems: list[str] = []
     try:

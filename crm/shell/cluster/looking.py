@@ -98,9 +98,9 @@ def doctor(
     Exit code 1: something is wrong.
     """
     from crm.editing.review import self_starting
+    from crm.node_checks import usable
+    from crm.node_checks.own_conditions import wrong_files
     from crm.shell.cluster import doctor as trial
-    from crm.shell.cluster import usable
-    from crm.shell.cluster.own_conditions import wrong_files
 
     shell = shell_of(context)
     shell.say("trying the network; this takes some seconds...")

@@ -1,17 +1,6 @@
-"""Run the checks of `own_conditions` for the daemon: `python -m crm.shell.cluster.own_checks`.
+"""A daemon of Vigil 0.4 starts `crm.node_checks` by this name, also after an upgrade of its package."""
 
-The process spends most of its time on loading modules. So it prepares for that before it imports them.
-"""
-
-from __future__ import annotations
-
-import gc
-
-from agents.dataclass_cache import kept
+import runpy
 
 if __name__ == "__main__":
-    gc.disable()  # Modules are no garbage, and the process ends after two checks.
-    with kept("own-checks"):
-        from agents.conditions.serving import serve
-        from crm.shell.cluster.own_conditions import inspect
-    serve(inspect)
+    runpy.run_module("crm.node_checks", run_name="__main__")

@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from crm.node_checks.processes import lack_vigild
 from crm.shell.cluster import service
 from crm.shell.cluster.daemons import (
     POLL_S,
@@ -21,7 +22,6 @@ from crm.shell.cluster.daemons import (
     bring_up,
     end_without_vigild,
     is_leaving,
-    lack_vigild,
     load,
     run_dir_of,
     running_processes,
@@ -95,7 +95,7 @@ def restart(
     ] = False,
 ) -> None:
     """Let this node leave the cluster and join again. Starts the daemons if they do not run."""
-    from crm.shell.cluster import usable
+    from crm.node_checks import usable
 
     if problems := usable.problems(load(config)):
         raise ShellError("this node could not start again, so it goes on", tuple(problems))

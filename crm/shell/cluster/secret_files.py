@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from crm.api.errors import ApiError
+from crm.node_checks.file_rights import SECRETS
 from crm.shell.cluster.setup import File
 from crm.shell.session import ShellError
 from crm.verbs.secrets import referred_to
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
     from crm.shell.session import LiveSession
 
-FOLDER: Final = Path("/var/lib/pacemaker/lrm/secrets")
+FOLDER: Final = SECRETS
 Secrets = dict[str, dict[str, str]]
 """Values by resource and parameter."""
 

@@ -186,11 +186,6 @@ def _wanted() -> None:
         raise ShellError(f"{reason}, so nothing can be changed about the start at boot")
 
 
-def stays_out_after_a_boot() -> bool:
-    """Return whether the service runs now, but is disabled."""
-    return not why_not() and _systemctl("is-enabled", NAME).stdout.strip() == "disabled" and is_active()
-
-
 def _is_enabled() -> bool:
     return _systemctl("is-enabled", NAME).stdout.strip() == "enabled"
 

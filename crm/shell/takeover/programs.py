@@ -12,7 +12,7 @@ from typing import Final
 from lxml import etree
 
 from agents.paths import PACEMAKERS_COMMANDS
-from crm.shell.cluster import drbd_handlers
+from crm.node_checks import drbd_handlers
 from crm.shell.takeover.commands import FOLDER, KEPT
 from crm.verbs import callers
 from crm.verbs.this_node import node_paths

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from crm import config as vigil_toml
-from crm.shell.cluster import file_rights
+from crm.node_checks import file_rights
 
 USER = os.getuid()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from crm import config as vigil_toml
-from crm.shell.cluster import usable
+from crm.node_checks import usable
 from messaging import keyring
 
 

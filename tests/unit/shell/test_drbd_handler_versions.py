@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from crm.shell.cluster import drbd_handlers
+from crm.node_checks import drbd_handlers
 
 RECIPE = (Path(__file__).resolve().parents[3] / "docs/recipes/drbd.md").read_text()
 FREEZES = "net { fencing resource-and-stonith; }"

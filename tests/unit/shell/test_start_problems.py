@@ -10,8 +10,8 @@ from dataclasses import replace
 import pytest
 
 from crm import config as vigil_toml
+from crm.node_checks import usable
 from crm.resolved import FILE
-from crm.shell.cluster import usable
 from messaging import keyring
 from messaging.tiebreak import qdisk
 from messaging.tiebreak.qdisk_blocks import DISK_SIZE

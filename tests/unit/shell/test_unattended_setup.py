@@ -16,7 +16,8 @@ from crm.availability import record
 from crm.cib import xml
 from crm.cib.store import CibStore
 from crm.config import ports
-from crm.shell.cluster import backup_file, file_rights, handover, secret_files, setup
+from crm.node_checks import file_rights
+from crm.shell.cluster import backup_file, handover, secret_files, setup
 from crm.shell.main import start
 from crm.verbs import availability, problems
 

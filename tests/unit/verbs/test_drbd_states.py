@@ -14,9 +14,9 @@ from test_old_data import BAN, Paper
 from agents.measurement import Measurement
 from crm.commands.costs import Refused
 from crm.commands.resources import Move
+from crm.node_checks import drbd_handlers
 from crm.policy.replicas import drbd_states
 from crm.policy.replicas.records import DRBD
-from crm.shell.cluster import drbd_handlers
 from crm.verbs import replication
 from crm.verbs.resources import state_in
 

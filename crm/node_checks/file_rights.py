@@ -11,16 +11,17 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from crm.shell.cluster import secret_files
+from agents.conditions.obstacle import Cause
 
 if TYPE_CHECKING:
     from crm.config import Config
 
+SECRETS: Final = Path("/var/lib/pacemaker/lrm/secrets")
 _OTHERS_READ: Final = 0o004
 _OTHERS_WRITE: Final = 0o002
 
 
-def problems(config: Config, user: int, secrets: Path = secret_files.FOLDER) -> Iterator[str]:
+def problems(config: Config, user: int, secrets: Path = SECRETS) -> Iterator[str]:
     """Yield a sentence with the remedy for each file whose owner or rights are wrong.
 
     `user`: the id of the user whose daemons use the files. `secrets`: has a folder with the secret parameters of each
@@ -37,11 +38,16 @@ def problems(config: Config, user: int, secrets: Path = secret_files.FOLDER) -> 
             continue  # It does not exist yet, or `usable.problems` names it.
         if found.st_uid != user:
             owner, right = _name(found.st_uid), _name(user)
-            yield f"{path} belongs to {owner}, who can read and change it; expected {right}: chown -R {right}: {path}"
+            yield Cause(
+                f"{path} belongs to {owner}, who can read and change it; expected {right}: chown -R {right}: {path}",
+                f"{path}:owner",
+            )
         if found.st_mode & _OTHERS_WRITE:
-            yield f"every user of this machine can change {path}: chmod o-rwx {path}"
+            yield Cause(f"every user of this machine can change {path}: chmod o-rwx {path}", f"{path}:write")
         elif path in private and found.st_mode & _OTHERS_READ and not _has_only_private_files(path):
-            yield f"every user of this machine can read the passwords in {path}: chmod o-rwx {path}"
+            yield Cause(
+                f"every user of this machine can read the passwords in {path}: chmod o-rwx {path}", f"{path}:read"
+            )
 
 
 def _has_only_private_files(folder: Path) -> bool:

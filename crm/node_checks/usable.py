@@ -15,8 +15,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from agents.conditions.obstacle import Cause
 from crm import config as configuration
-from crm.shell.cluster import file_rights
+from crm.node_checks import file_rights
 from messaging import keyring
 from messaging.errors import SetupError
 
@@ -32,8 +33,8 @@ DISK_LIMIT_S: Final = 3.0
 def problems(config: Config) -> list[str]:
     """Return the problems that would prevent a start of the daemons."""
     return [
-        *_refusal(partial(keyring.load, Path(config.key_file))),
-        *_of_arbiter(config),
+        *_refusal(partial(keyring.load, Path(config.key_file)), config.key_file),
+        *(Cause(each, config.quorum.tie_breaker.certificate) for each in _of_arbiter(config)),
         *_of_folders(config),
         *_of_log(config),
         *(() if config.messaging == "corosync" else _of_messaging(config)),
@@ -53,11 +54,11 @@ def of_running(run_dir: Path) -> list[str]:
     except (OSError, ValueError, KeyError, TypeError):
         return []
     except configuration.ConfigError as error:
-        return str(error).splitlines()
+        return [Cause(line, used["source"]) for line in str(error).splitlines()]
     present = json.loads(config.to_resolved_json())
     changed = [name for name, value in present.items() if name in used and _differs(used[name], value)]
     later = f"{used['source']} has changed ({', '.join(changed)}), and is not in force: crm cluster reload, or restart"
-    found = [later] if changed else []
+    found: list[str] = [Cause(later, f"{used['source']}:changed")] if changed else []
     if os.geteuid() == 0:
         found += problems(config)
         found += file_rights.problems(config, (run_dir / "resolved.json").stat().st_uid)
@@ -84,7 +85,7 @@ def _of_folders(config: Config) -> Iterator[str]:
         except OSError as error:
             if isinstance(error, PermissionError) and os.geteuid():
                 continue  # The daemons run as root, and this user does not.
-            yield f"{folder} cannot be written: {error.strerror}"
+            yield Cause(f"{folder} cannot be written: {error.strerror}", folder)
 
 
 def _of_log(config: Config) -> Iterator[str]:
@@ -95,20 +96,20 @@ def _of_log(config: Config) -> Iterator[str]:
     cannot = f"the log file {log} cannot be written"
     if not log.parent.is_dir():
         if log.parent not in (config.state_dir, config.run_dir):  # vigild makes these two
-            yield f"{cannot}: there is no folder {log.parent}"
+            yield Cause(f"{cannot}: there is no folder {log.parent}", log)
     elif log.is_dir() or not os.access(log if log.exists() else log.parent, os.W_OK):
-        yield f"{cannot}: it is a folder, or read-only"
+        yield Cause(f"{cannot}: it is a folder, or read-only", log)
 
 
 def _of_messaging(config: Config) -> Iterator[str]:
     """Yield the problems of the names and devices that messaging needs at its start."""
     from crm.config import hosts
 
-    yield from hosts.unknown(config)
+    yield from (Cause(each, "/etc/hosts") for each in hosts.unknown(config))
     if config.watchdog.device:
         from messaging import watchdog
 
-        yield from _refusal(partial(watchdog.check_present, config.watchdog.device))
+        yield from _refusal(partial(watchdog.check_present, config.watchdog.device), config.watchdog.device)
     disk = config.quorum.tie_breaker
     if disk.type == "qdisk":
         from messaging.tiebreak import qdisk
@@ -116,18 +117,18 @@ def _of_messaging(config: Config) -> Iterator[str]:
         # A disk that hangs keeps no node from starting, and must not hold up this command.
         found: list[str] = []
         check = partial(qdisk.check_ours, disk.device, config.cluster_name, disk.label)
-        reader = threading.Thread(target=lambda: found.extend(_refusal(check)), daemon=True)
+        reader = threading.Thread(target=lambda: found.extend(_refusal(check, disk.device)), daemon=True)
         reader.start()
         reader.join(DISK_LIMIT_S)
         yield from tuple(found)
 
 
-def _refusal(check: Callable[[], object]) -> list[str]:
+def _refusal(check: Callable[[], object], item: object) -> list[str]:
     """Return the lines of the error with which a daemon's own check refuses the start."""
     try:
         check()
     except SetupError as error:
-        return str(error).splitlines()
+        return [Cause(line, item) for line in str(error).splitlines()]
     return []
 
 

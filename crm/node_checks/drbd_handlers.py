@@ -17,6 +17,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
+from agents.conditions.obstacle import Cause
 from crm.verbs.callers import Call, instead_of
 
 CONFIGURATION: Final = Path("/etc/drbd.conf")
@@ -43,9 +44,12 @@ def problems(commands: Path, configuration: Path = CONFIGURATION, kernel_path: s
     for file, handler, wrong in _wrong((commands,), configuration, kernel_path):
         found.setdefault(file, {})[handler] = wrong
     return [
-        f"{file}: DRBD's handlers ({', '.join(handlers)}) find {next(iter(handlers.values()))} and cannot reach Vigil, "
-        f"so a broken replication link can freeze all writes. Begin their commands with  PATH={commands}:$PATH  "
-        "on every node, or run there:  vigil takeover commands"
+        Cause(
+            f"{file}: DRBD's handlers ({', '.join(handlers)}) find {next(iter(handlers.values()))} and cannot reach Vigil, "
+            f"so a broken replication link can freeze all writes. Begin their commands with  PATH={commands}:$PATH  "
+            "on every node, or run there:  vigil takeover commands",
+            file,
+        )
         for file, handlers in found.items()
     ]
 
@@ -67,15 +71,21 @@ def misfits(configuration: Path = CONFIGURATION, version: Callable[[], int | Non
             handler = "fence-peer" if script[1] == "fence" else "unfence-peer" if major >= 9 else "after-resync-target"
             harm = "freeze all writes" if script[1] == "fence" else "leave the other node banned"
             found.append(
-                f"{file}: {script[0]} does not work with DRBD {major}, so a broken replication link can {harm}. "
-                f"Use {right} as {handler}"
+                Cause(
+                    f"{file}: {script[0]} does not work with DRBD {major}, so a broken replication link can {harm}. "
+                    f"Use {right} as {handler}",
+                    f"{file}:{name}",
+                )
             )
         # With another policy DRBD does not hold writes back, so a longer wait protects nothing.
         waits_s = int([DEFAULT_TIMEOUT_S, *_TIMEOUT.findall(line)][-1])
         if script[1] == "fence" and freezing and file not in others and waits_s < LEAST_TIMEOUT_S:
             found.append(
-                f"{file}: DRBD's handler {name} lets a cut-off primary write on after {waits_s} s, and these writes "
-                "are lost if it is then fenced. End its command with  --timeout 9999999"
+                Cause(
+                    f"{file}: DRBD's handler {name} lets a cut-off primary write on after {waits_s} s, and these writes "
+                    "are lost if it is then fenced. End its command with  --timeout 9999999",
+                    f"{file}:timeout",
+                )
             )
     return list(dict.fromkeys(found))
 

@@ -1,6 +1,6 @@
 """The conditions of the cluster's own files, daemons and fencing.
 
-`crm cluster health` asks them at once. The daemon runs `own_checks` as a process, so that all other displays get them.
+`crm cluster health` asks them at once. The daemon runs this package as a process, so that all other displays get them.
 """
 
 from __future__ import annotations
@@ -11,12 +11,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from agents.conditions.check import Check, Result, Topic, stamps
-from agents.conditions.obstacle import Obstacle, Unmet
+from agents.conditions.obstacle import Cause, Obstacle, Unmet
 from crm.api.client import Client, socket_path
 from crm.cib import xml
 from crm.fence_setup import machine
-from crm.shell.cluster import drbd_handlers, service, usable
-from crm.shell.cluster.daemons import lack_vigild
+from crm.node_checks import drbd_handlers, processes, usable
 from crm.verbs import callers, fencing, secrets
 from crm.verbs.target import read
 from crm.verbs.this_node import node_paths
@@ -31,15 +30,19 @@ _IN_THE_STATUS: Final = frozenset(("disabled", "no-devices", "not-running"))
 
 def wrong_files(target: Target, run_dir: str | None) -> list[str]:
     """Return what is wrong with the files of this node, and which secret values it lacks."""
-    lacking = secrets.lacking(target, secrets.referred_to(read(target)))
+    lacking = (
+        Cause(text, "/".join(each))
+        for each in secrets.referred_to(read(target))
+        for text in secrets.lacking(target, [each])
+    )
     return [*usable.of_running(Path(socket_path(run_dir)).parent), *lacking]
 
 
 def of_node(target: Target, run_dir: str | None, program: str = "crm") -> Iterator[Obstacle]:
-    if lack_vigild(run_dir):
+    if processes.lack_vigild(run_dir):
         cause = "There is no vigild, so a shutdown would get this node fenced."
         yield Obstacle(Unmet.NO_SUPERVISOR, cause, "Start it", f"{program} cluster start")
-    if service.stays_out_after_a_boot():
+    if processes.stay_out_after_a_boot():
         cause = "vigild does not start at boot, so this node stays out of the cluster after a fencing"
         yield Obstacle(Unmet.NOT_AT_BOOT, cause, "Unless you want that", f"{program} cluster enable")
     for text in wrong_files(target, run_dir):
@@ -48,7 +51,7 @@ def of_node(target: Target, run_dir: str | None, program: str = "crm") -> Iterat
     configured = callers.of_cluster(read(target), node_paths(run_dir), (commands,))
     calls = {f"{xml.describe(element)}: {call}": call for element, call in configured}
     for text, call in (calls | {str(call): call for call in callers.of_machine((commands,))}).items():
-        yield Obstacle(Unmet.BAD_SETTING, text, call.cure)
+        yield Obstacle(Unmet.BAD_SETTING, text, call.cure, item=call.caller)
     for text in (*drbd_handlers.problems(commands), *drbd_handlers.misfits()):
         yield Obstacle(Unmet.BAD_SETTING, text, "It needs no restart: crm help recipes/drbd")
     yield from machine.lasting()
@@ -58,7 +61,9 @@ def of_fencing(target: Target) -> list[Obstacle]:
     """Return the errors of `crm fencing check` that only agents and devices know. Raise ApiError."""
     found = (each for each in fencing.check(target, trust_monitors=True).findings if each.severity == "error")
     return [
-        Obstacle(Unmet.CANNOT_FENCE, each.text, about=each.subject) for each in found if each.code not in _IN_THE_STATUS
+        Obstacle(Unmet.CANNOT_FENCE, each.text, about=each.subject, item=each.code)
+        for each in found
+        if each.code not in _IN_THE_STATUS
     ]
 
 

@@ -1,0 +1,1 @@
+"""Checks the files, daemons and fencing of this node, for the daemon and for the shell."""
