@@ -242,11 +242,12 @@ def _failed(error: Exception) -> tuple[int, bytes]:
 def fencing_reasons(transition: Transition) -> dict[str, str]:
     """Return the reason for each fencing, by the number of its action: the first cause, and not its consequences."""
     from crm.policy.model import FenceNode
+    from crm.policy.reasons.words import why_fenced
 
     causes: dict[str, str] = {}
     for request in transition.state.requests:
         if isinstance(request, FenceNode):
-            causes.setdefault(request.node.id, request.reason)
+            causes.setdefault(request.node.id, why_fenced(request))
     return {
         str(action.id): causes.get(action.node.id) or action.reason or ""
         for action in transition.synapses

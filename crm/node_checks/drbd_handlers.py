@@ -45,8 +45,9 @@ def problems(commands: Path, configuration: Path = CONFIGURATION, kernel_path: s
         found.setdefault(file, {})[handler] = wrong
     return [
         Cause(
-            f"{file}: DRBD's handlers ({', '.join(handlers)}) find {next(iter(handlers.values()))} and cannot reach Vigil, "
-            f"so a broken replication link can freeze all writes. Begin their commands with  PATH={commands}:$PATH  "
+            f"{file}: DRBD's handlers ({', '.join(handlers)}) find {next(iter(handlers.values()))} "
+            "and cannot reach Vigil, so a broken replication link can freeze all writes. "
+            f"Begin their commands with  PATH={commands}:$PATH  "
             "on every node, or run there:  vigil takeover commands",
             file,
         )
@@ -82,8 +83,8 @@ def misfits(configuration: Path = CONFIGURATION, version: Callable[[], int | Non
         if script[1] == "fence" and freezing and file not in others and waits_s < LEAST_TIMEOUT_S:
             found.append(
                 Cause(
-                    f"{file}: DRBD's handler {name} lets a cut-off primary write on after {waits_s} s, and these writes "
-                    "are lost if it is then fenced. End its command with  --timeout 9999999",
+                    f"{file}: DRBD's handler {name} lets a cut-off primary write on after {waits_s} s, and these "
+                    "writes are lost if it is then fenced. End its command with  --timeout 9999999",
                     f"{file}:timeout",
                 )
             )
