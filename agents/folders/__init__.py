@@ -15,6 +15,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `source`, `spare`, `fetching` | the two ends of a connection |
 | `peers`, `merging` | the spares complete each other when the source has failed |
 | `renames`, `lacks`, `outward` | content with a new name, files that fail, and data behind links |
+| `stores`, `store_watch` | recognise the files that are rewritten in place |
 | `link`, `rsync`, `rsh`, `holes` | TLS, and rsync and sparse files inside it |
 | `placing`, `shelves` | change the files of a spare, and keep those that nobody else has |
 | `kept`, `restoring`, `kept_step` | list, discard and restore the kept files, for `crm files` |

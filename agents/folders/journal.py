@@ -47,6 +47,10 @@ class Change(NamedTuple):
         return bool(self.events & (inotify.MODIFY | inotify.CREATE | _LEAVES))
 
     @property
+    def creates(self) -> bool:
+        return bool(self.events & inotify.CREATE)
+
+    @property
     def moves_folder(self) -> bool:
         """Whether the content may have changed without events of its own."""
         return bool(self.events & inotify.IS_FOLDER and self.events & (inotify.MOVED_TO | _LEAVES))

@@ -6,6 +6,7 @@ another node is promoted. So a spare that has missed the last transfer can still
 
 from __future__ import annotations
 
+import json
 import math
 import os
 import socket
@@ -16,7 +17,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from agents.folders import lacks, rules, shelves, tree, words
+from agents.folders import lacks, rules, shelves, store_watch, tree, words
 from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
 from agents.folders.copy import Copy
@@ -79,6 +80,7 @@ class Keeper:
 
     def run(self, requests: socket.socket) -> None:
         threading.Thread(target=self._tend_shelves, daemon=True).start()
+        threading.Thread(target=self._watch_stores, daemon=True).start()
         self._await_check(time.monotonic() + FIRST_CHECK_S)
         while True:
             with suppress(NotNow):
@@ -335,9 +337,11 @@ class Keeper:
 
     def _await_spares(self, end: int, deadline: float) -> None:
         began = time.monotonic()
+        # An old store has taken these out of the record. It can travel now.
+        owed = [node for node, each in self._source.progress().items() if each.store_lag_s] if self._source else []
         while self._source is not None and (now := time.monotonic()) < deadline:
             self._source.final, sight = True, self._look()
-            named = sight.record.standbys if sight.record and not sight.chosen else ()
+            named = (*sight.record.standbys, *owed) if sight.record and not sight.chosen else ()
             running = {node for node in self._source.members if sight.reports.get(node, Report()).health}
             # Directly after a promotion, the record has no spare yet.
             spares = map(self._source.standing, running.intersection(named) or (() if sight.chosen else running))
@@ -388,6 +392,7 @@ class Keeper:
             condition, measured = _following(spare, condition), _measured(spare).text()
             if condition is Condition.PARTIAL:
                 score = RESERVE_SCORE
+        stores = list(map(words.printable, self._copy.notes.stores))
         public = {
             words.CONDITION: condition,
             words.SCORE: score,
@@ -396,6 +401,7 @@ class Keeper:
             words.LACKING: lacks.listed(spare.lacking) if spare else "",
             words.TROUBLE: self._trouble() or _unfetched(self._taker),
             words.LOSS: self._given.file("promoted").read_text(encoding="utf-8") if self._promoted else "",
+            words.STORES: json.dumps(stores) if stores else "",
             words.RELOAD: self._service.failure,
             words.DIFFERENCES: "" if condition is Condition.ENTITLED else _differences(self._me, sight.record, reports),
         }
@@ -439,6 +445,14 @@ class Keeper:
             return f"does not send the files of {lacks.listed(source.links)}, because it has become a link"
         return self._spare.flaw if self._spare else self._deaf
 
+    def _watch_stores(self) -> None:
+        with self._copy.journal.feed() as feed:
+            watch = store_watch.StoreWatch(self._copy, feed)
+            while True:
+                with suppress(OSError):
+                    watch.look(time.monotonic())
+                time.sleep(store_watch.LOOK_S)
+
     def _tend_shelves(self) -> None:
         while True:
             with suppress(OSError):
@@ -455,9 +469,12 @@ def _following(spare: Spare, condition: Condition) -> Condition:
         return Condition.IN_USE
     if spare.is_full or spare.cannot_write:
         return Condition.FULL if spare.is_full else Condition.UNWRITABLE
+    follows = spare.as_of is not None and time.monotonic() - spare.as_of <= words.FOLLOWS_S
+    if condition is Condition.BEHIND and follows and spare.lacks_store:
+        return Condition.PARTIAL  # A planned move stays possible, because the store arrives when the service stops.
     if condition is not Condition.ENTITLED:
         return condition
-    if spare.as_of is None or time.monotonic() - spare.as_of > words.FOLLOWS_S:
+    if not follows:
         return Condition.BEHIND if spare.as_of is None else Condition.LAGGING
     return Condition.PARTIAL if spare.lacking or spare.withheld_roots else condition
 

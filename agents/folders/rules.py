@@ -67,6 +67,7 @@ class Notes(NamedTuple):
     node's own. `changed_s`: when the position or the role has last changed. `mounts`: those that the service has used.
     `served_s`: a time at which it was still the source. `end`: the last tick of the service, after a demotion.
     `terms`: those that this spare has followed from its position on, each with the first three parts of a position.
+    `stores`: the files that the application rewrites in place.
     """
 
     record: str = ""
@@ -81,6 +82,7 @@ class Notes(NamedTuple):
     served_s: float = 0
     end: int | None = None
     terms: Mapping[str, Sequence[int]] = {}
+    stores: Sequence[str] = ()
 
     @classmethod
     def of(cls, given: Mapping[str, Any]) -> Notes:
@@ -226,6 +228,8 @@ class Progress(NamedTuple):
 
     lag_s: float
     tick: int | None
+    store_lag_s: float = 0
+    """The age of the oldest change of a store that it lacks. `lag_s` leaves out files that cannot be copied."""
 
 
 def is_superseded(row: Row | None, stamp: str, history: Mapping[str, int]) -> bool:
@@ -490,6 +494,8 @@ def standbys(
     """Return the spares that may replace the source. `named`: those of the record. `end`: the tick of a demotion."""
 
     def is_fit(node: str, spare: Progress) -> bool:
+        if spare.store_lag_s > max_lag_s:
+            return False
         if end is not None:
             return spare.tick is not None and spare.tick >= end
         return node in running and spare.lag_s <= max_lag_s and (node in named or spare.tick is not None)

@@ -15,16 +15,15 @@ under its new name.
 
 from __future__ import annotations
 
-import fcntl
-import signal
+import math
 import socket
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
-from agents.folders import holes, outward, placing, renames, rsync, tree
+from agents.folders import holes, outward, placing, renames, rsync, stores, tree
 from agents.folders.copy import Copy
 from agents.folders.journal import Change, Feed
 from agents.folders.link import BROKEN, LEVEL, VERSION, Certificates, Link, Server
@@ -49,7 +48,8 @@ class Standing:
     """What a spare has confirmed. It has all files that were closed before `as_of`.
 
     `heard`: when it has last got on. `restless`: a file that changes during each transfer. `lacking`: the files that
-    it was known to lack while the service ran. A planned move has asked about them.
+    it was known to lack while the service ran. A planned move has asked about them. `owed`: the names that were
+    put off or have failed, each with the time of its oldest change that has not arrived.
     """
 
     def __init__(self, now: float) -> None:
@@ -58,6 +58,7 @@ class Standing:
         self.link: Link | None = None
         self.busy, self.restless = False, ""
         self.lacking: frozenset[str] = frozenset()
+        self.owed: Mapping[str, float] = {}
 
 
 class Source:
@@ -91,8 +92,12 @@ class Source:
         return self._spares.setdefault(node, Standing(self._began))
 
     def progress(self) -> dict[str, Progress]:
-        spares = {node: self.standing(node) for node in self.members}
-        return {node: Progress(time.monotonic() - each.as_of, each.tick) for node, each in spares.items()}
+        now, known, found = time.monotonic(), set(self.copy.notes.stores), {}
+        for node in self.members:
+            each = self.standing(node)
+            ages = (now - since for name, since in each.owed.items() if known and stores.main_file(name) in known)
+            found[node] = Progress(now - each.as_of, each.tick, max(ages, default=0))
+        return found
 
     def _serve(self, link: Link) -> None:
         standing, hello = self.standing(link.identify(self.members)), link.receive()
@@ -124,6 +129,8 @@ class _Session:
         self._refused: dict[str, frozenset[str]] = {}
         """The files that the spare could not place, with their origins."""
         self._moved_open: set[str] = set()
+        self._owed = dict(standing.owed)
+        self._told_stores: Sequence[str] | None = None
 
     @property
     def _open_s(self) -> float:
@@ -144,6 +151,7 @@ class _Session:
                 if self._catching_up or tick != standing.tick:
                     standing.heard = time.monotonic()
                 news = self._catching_up or (self._source.final and tick != standing.tick)
+                standing.owed = self._owed
                 standing.as_of, standing.tick, self._catching_up = as_of, tick, False
                 if news:
                     self._source.wake()
@@ -164,6 +172,7 @@ class _Session:
         failed = self._answer(offered)
         origins = self._origins()
         self._refused = {name: origins.get(name, frozenset()) for name in failed}
+        self._note_owed()
         owed = self._deferred.items()
         stuck = {name for name, each in owed if found[name] and began - each.since > 2 * self._open_s}
         gone = self._gone([name for name, entry in found.items() if entry is None], origins, stuck, bool(page))
@@ -186,8 +195,24 @@ class _Session:
             reached=reached,
             waited_s=began - asked,
             owed_s=max((began - each.since for _, each in owed), default=0),
+            **self._news_of_stores(),
         )
         return began, reached
+
+    def _note_owed(self) -> None:
+        def since(name: str) -> float:
+            change = self._changes.get(name)
+            if change and change.tick != _WISHED:
+                return change.since
+            # A spare that has just connected may have any old version.
+            return self._standing.owed.get(name, -math.inf) if self._catching_up else self._standing.as_of
+
+        names = (*self._deferred, *self._refused)
+        self._owed = {name: min(self._owed.get(name, math.inf), since(name)) for name in names}
+
+    def _news_of_stores(self) -> dict[str, Sequence[str]]:
+        told, self._told_stores = self._told_stores, self._copy.notes.stores
+        return {} if told == self._told_stores else {"stores": self._told_stores}
 
     def _look(self, name: str) -> Entry | None:
         """Return what a spare should have. A root that has become a link must not replace its files."""
@@ -301,7 +326,7 @@ class _Session:
     def _waits(self, entry: Entry) -> bool:
         name, change = entry.name, self._changes[entry.name]
         recent = entry.kind == tree.FILE and time.time() - entry.ctime_ns / 1e9 < OPEN_S
-        if recent and not change.closed and not self._is_overdue(name) and _has_writer(name):
+        if recent and not change.closed and not self._is_overdue(name) and tree.has_writer(name):
             if change.origins:  # The application looks for it at the new place from now on.
                 self._moved_open.add(name)
             else:
@@ -357,15 +382,3 @@ def _flush(entries: Iterable[Entry]) -> None:
     since_ns = (time.time() - WRITEBACK_S) * 1e9
     with suppress(OSError):  # With a failing disk, the spare needs the files all the more.
         placing.flush([each.name for each in entries if each.kind == tree.FILE and each.ctime_ns > since_ns])
-
-
-def _has_writer(name: str) -> bool:
-    """Return whether a file is open for writing. The kernel refuses a read lease just then (fcntl(2))."""
-    try:
-        with tree.opened(name) as file:
-            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # The usual signal about a new writer would end us.
-            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
-            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK)
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
-from agents.folders import edits, outward, placing, rules, shelves, tree
+from agents.folders import edits, outward, placing, rules, shelves, stores, tree
 from agents.folders.copy import Copy, row_for
 from agents.folders.fetching import NO_ROOM, Fetcher
 from agents.folders.lacks import MAX_LACKING, REST, Failures
@@ -84,6 +84,10 @@ class Spare:
     def lacking(self) -> dict[str, str]:
         """The files that a failover would lack for a lasting cause, with that cause."""
         return {name: each.cause for name, each in self.failures.files.copy().items()} | self.unsent
+
+    @property
+    def lacks_store(self) -> bool:
+        return any(stores.main_file(name) in self.copy.notes.stores for name in self.lacking)
 
     @property
     def complete_at(self) -> float | None:
@@ -160,6 +164,8 @@ class _Session:
             raise self._cramped
         self._asked.difference_update(end["gone"], (each.name for each in entries))
         self._note_unsent(offer, end)
+        if "stores" in end:
+            self._copy.note(stores=list(filter(self._scope.has, end["stores"])))
         spare.owed_since = began + end["waited_s"] - end["owed_s"] if end.get("owed_s") else math.inf
         self._conclude(end, began)
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.conditions.obstacle import Obstacle, Unmet
-from agents.folders import mounts, tree
+from agents.folders import mounts, stores, tree
 from agents.folders.scope import Scope, is_within, parent_of
 from agents.folders.tree import Entry
 from agents.folders.words import printable
@@ -55,22 +55,27 @@ class Stock:
     contents: Mapping[str, Content]
     problems: Sequence[str] = ()
     open_sqlite: Sequence[str] = ()
+    """Version 0.4.0 knows only these stores."""
     owners: Sequence[str] = ()
     mount_points: Sequence[str] = ()
     """Those among the folders, or in them."""
     private: Mapping[str, str] = field(default_factory=dict)
     """The real paths of the roots that systemd has replaced by links, for a unit with `DynamicUser=`."""
+    stores: Sequence[str] | None = None
 
 
 def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     """Inspect the folders. `owners`: those of the source's files, which this node needs."""
     problems, contents, seen = list(_of_places(scope)), {}, set()
     databases: dict[str, str] = {}
+    written = {path for _, path in stores.open_files() if scope.has(path)}
     for root in scope.roots:
         contents[root] = content = Content()
         deadline = time.monotonic() + LIMIT_S / len(scope.roots)
         for entry in tree.walk(scope, root):
             _count(content, entry)
+            if entry.kind == tree.FILE and content.files <= MAX_LISTED and tree.has_writer(entry.name):
+                written.add(entry.name)  # A container has it open under another path.
             seen.add(f"{entry.owner}:{entry.group}")
             for product in (product for product, sign in _DATABASES.items() if sign.search(entry.name)):
                 databases.setdefault(product, entry.name)
@@ -78,7 +83,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
                 content.rest = os.urandom(8).hex()  # What is unknown counts as different.
                 break
     in_use = list(_in_use(scope))
-    sqlite = {name for _, name, is_folder in in_use if not is_folder and _is_sqlite(name)}
+    sqlite = {name for _, name, is_folder in in_use if not is_folder and stores.is_sqlite(name)}
     problems += _of_users(in_use, databases)
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
     problems += [_not_copied(f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
@@ -86,7 +91,15 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     hidden = {root: _HIDDEN.sub(r"\g<0>private/", root) for root in scope.roots}
     private = {root: real for root, real in hidden.items() if real != root and os.path.realpath(root) == real}
     texts = list(map(str, problems))
-    return Stock(contents, texts, sorted(map(printable, sqlite)), sorted(seen), points, private)
+    return Stock(
+        contents,
+        texts,
+        sorted(map(printable, sqlite)),
+        sorted(seen),
+        points,
+        private,
+        list(map(printable, stores.presumed(written))),
+    )
 
 
 def lasting(scope: Scope) -> list[Obstacle]:
@@ -150,14 +163,6 @@ def _in_use(scope: Scope) -> Iterator[tuple[str, str, bool]]:
                 with suppress(OSError):
                     if scope.has(name := os.readlink(link)):
                         yield program, name, link.name == "cwd"
-
-
-def _is_sqlite(name: str) -> bool:
-    with suppress(OSError):
-        if tree.look(name):  # A read from a pipe would take the application's data.
-            with tree.opened(name) as file:
-                return file.read(16) == b"SQLite format 3\0"
-    return False
 
 
 def _perform(_: str, order: dict[str, Any]) -> dict[str, Any]:

@@ -7,10 +7,12 @@ addressed through that descriptor. Sockets, pipes and devices count as absent.
 from __future__ import annotations
 
 import errno
+import fcntl
 import grp
 import hashlib
 import os
 import pwd
+import signal
 import stat
 import struct
 import time
@@ -191,6 +193,18 @@ def is_empty(scope: Scope, root: str) -> bool:
 def opened(name: str, below: str = "/") -> BinaryIO:
     with reach(name, below=below) as path:
         return open(path, "rb", buffering=0, opener=lambda at, how: os.open(at, how | os.O_NOFOLLOW | os.O_NONBLOCK))
+
+
+def has_writer(name: str) -> bool:
+    """Return whether a file is open for writing. The kernel refuses a read lease just then (fcntl(2))."""
+    try:
+        with opened(name) as file:
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # The usual signal about a new writer would end us.
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
 
 
 def checksum(name: str, size: int, below: str = "/") -> str:

@@ -10,6 +10,8 @@ FOLLOWS_S: Final = 10
 """Lag up to which a spare is fit for a planned switch."""
 MAX_LAG_S: Final = 60
 """Default of the lag beyond which a spare does not serve unasked."""
+STORE_RISK: Final = "A planned move keeps it whole, but after a crash its copy can be old or corrupt"
+STORE_RECIPE: Final = "crm help recipes/drbd"
 
 SCORE: Final = "master-{}"
 CONDITION: Final = "replication-{}"
@@ -24,7 +26,9 @@ TROUBLE: Final = "{}-trouble"
 RELOAD: Final = "{}-reload-failed"
 DIFFERENCES: Final = "{}-differences"
 """A sentence about the changes of other copies that keep this one from serving."""
-WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES)
+STORES: Final = "{}-stores"
+"""The files that the application rewrites in place, as a list in JSON."""
+WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES, STORES)
 LOSS: Final = "{}-loss"
 """The `Loss` with which this primary has taken over. There is none after a planned move."""
 

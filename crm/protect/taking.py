@@ -213,7 +213,7 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
         takeover.write(Configuration(cib, cib))
         needs.write(Configuration(cib, cib), name, wish.needs)
 
-    return Work(
+    work = Work(
         name,
         wish.line,
         (*joining, *takeover.steps(), *needed),
@@ -224,6 +224,7 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
         settled=SETTLED,
         warnings=tuple(databases.hints(takeover.new_units, ip)),
     )
+    return takeover.files.warning_in(work) if takeover.files else work
 
 
 def _only_ties(cib: _Element, wish: Wish) -> Service | None:

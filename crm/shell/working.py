@@ -47,6 +47,9 @@ class Dialog:
         """Raise ShellError or Done unless the user agrees."""
         if (cost := " ".join(work.questions)) and not self.shell.sure(f"{cost} Go on?", cost=cost):
             raise ShellError("nothing was changed")
+        # A script that was started from a terminal may collect the output. Nobody would see the question.
+        if work.doubt and sys.stdin.isatty() and sys.stdout.isatty() and not self.shell.sure(work.doubt):
+            raise ShellError("nothing was changed")
 
     def tell(self, line: str) -> None:
         self.shell.warn(line)

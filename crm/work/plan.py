@@ -73,6 +73,8 @@ class Work:
     """The statements of a wizard."""
     watch: str = ""
     """The command for the time after the commit, if `line` cannot be repeated then."""
+    doubt: str = ""
+    """A question about the warnings, for a person at a terminal. A script goes on."""
 
     @property
     def only_edits(self) -> bool:

@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from agents.folders import rules
 from agents.folders.copy import Copy
 from agents.folders.link import Certificates
 from agents.folders.peers import Giver, Peer, Taker
@@ -123,6 +124,19 @@ class Inside:
     def limit_lag(self, max_lag_s: float) -> None:
         assert isinstance(self._role, Source)
         self._role.max_lag_s = max_lag_s
+
+    def stores(self, *names: str) -> list[str]:
+        if names:
+            self._copy.note(stores=list(names))
+        return list(self._copy.notes.stores)
+
+    def fit(self) -> list[str]:
+        assert isinstance(self._role, Source)
+        return list(rules.standbys((), self._role.progress(), "abc", self._role.max_lag_s, None))
+
+    def store_lag_s(self, spare: str) -> float:
+        assert isinstance(self._role, Source)
+        return self._role.progress()[spare].store_lag_s
 
     def mass_deletions(self) -> list[str]:
         return [each.root for each in self._copy.mass_deletions]

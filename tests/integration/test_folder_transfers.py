@@ -326,6 +326,25 @@ def test_a_file_that_is_rewritten_all_the_time_is_named(nodes: Nodes) -> None:
 
 
 @pytest.mark.needs("chattr")
+def test_a_spare_with_an_old_store_is_unfit_until_it_arrives(nodes: Nodes) -> None:
+    a, b = nodes.a, nodes.b
+    a.do("limit_lag", 2)
+    (a.shop / "one-wal").touch()
+    caught_up(a, b)
+    with locked(b.shop / "one-wal"):
+        (a.shop / "one-wal").write_text("rows")
+        until(lambda: b.do("lacking"))
+        assert a.do("store_lag_s", "b") == 0
+        a.do("stores", "/mnt/shop/one")
+        until(lambda: a.do("store_lag_s", "b") > 2 and b.do("stores") == ["/mnt/shop/one"])
+        assert not a.do("fit") and b.do("says", "lacks_store")
+        nodes.connect(a, b)
+        assert not a.do("fit")
+    until(lambda: a.do("fit") == ["b"])
+    assert not differences(a, b)
+
+
+@pytest.mark.needs("chattr")
 @pytest.mark.parametrize("change", ["echo -n changed > one", "rm one"])
 def test_a_locked_file_is_named_and_the_others_go_on(nodes: Nodes, change: str) -> None:
     a, b = nodes.a, nodes.b

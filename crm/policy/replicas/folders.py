@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from agents.folders.words import CONDITION, LACKING, LOSS, MEANINGS, WITHHELD, Condition, Loss
+from agents.folders.words import CONDITION, LACKING, LOSS, MEANINGS, STORES, WITHHELD, Condition, Loss
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.replicas.keepers import record_of
@@ -24,7 +26,8 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
     if found in (None, Condition.CHECKING):
         return Reading(Progress.UNKNOWN, MEANINGS[Condition.CHECKING])
     if found is Condition.PARTIAL:  # Waiting does not help, so a planned move asks.
-        return Reading(Progress.BEHIND, difference(name, node) or MEANINGS[found], unmeasured=True)
+        barred = "" if record and node.name in record.entitled else ", and would not take over after a crash"
+        return Reading(Progress.BEHIND, (difference(name, node) or MEANINGS[found]) + barred, unmeasured=True)
     if found is Condition.BEHIND and record is not None and not record.primary:
         return Reading(Progress.BEHIND, "waits until a source is chosen")
     if found is not Condition.ENTITLED:
@@ -44,6 +47,15 @@ def difference(name: str, node: Node) -> str:
     lacking, withheld = (node.attributes.get(each.format(name)) for each in (LACKING, WITHHELD))
     texts = (lacking and f"lacks the present state of {lacking}", withheld and f"still has the files of {withheld}")
     return ", and ".join(filter(None, texts))
+
+
+def stores(name: str, nodes: Iterable[Node]) -> list[str]:
+    """Return the files that the application rewrites in place. The spares know them, too."""
+    found: set[str] = set()
+    for node in nodes:
+        with suppress(ValueError, TypeError):
+            found.update(map(str, json.loads(node.attributes.get(STORES.format(name), "[]"))))
+    return sorted(found)
 
 
 def loss(name: str, primary: Node) -> Loss | None:

@@ -52,6 +52,11 @@ def conflicts(stocks: Mapping[str, Stock], source: str, roots: Sequence[str]) ->
             yield from lines
 
 
+def stores(stocks: Mapping[str, Stock]) -> tuple[str, ...]:
+    listed = (each.open_sqlite if each.stores is None else each.stores for each in stocks.values())
+    return tuple(sorted({name for names in listed for name in names}))
+
+
 def summary(content: Content) -> str:
     if not content.files:
         return "empty" if content.exists else "missing"

@@ -65,10 +65,20 @@ class Arrangement:
     steps: tuple[str, ...] = ()
     questions: tuple[str, ...] = ()
     remaining: tuple[str, ...] = ()
+    stores: tuple[str, ...] = ()
+    adds_store: bool = False
 
     @property
     def scope(self) -> Scope:
         return Scope(self.mirror.listed("paths"), self.mirror.listed("exclude"))
+
+    def warning_in(self, work: Work) -> Work:
+        """Return a plan that also warns of the stores."""
+        texts = (
+            f"{each} is a store: it stays open to be rewritten in place. {words.STORE_RISK}." for each in self.stores
+        )
+        doubt = f"A store belongs on DRBD ({words.STORE_RECIPE}). Mirror it all the same?" if self.adds_store else ""
+        return replace(work, warnings=(*work.warnings, *texts), doubt=doubt)
 
     def assume(self, configuration: Configuration, now_s: int) -> None:
         """Change a configuration and its status to what they are after `prepare`."""
@@ -131,7 +141,10 @@ class Arrangement:
         done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
         behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
         loss = "A crash loses the files of the last moments, and a mirror is no backup."
-        return Report(tuple(done), remaining=(*behind, *self.remaining, loss))
+        stores = (
+            f"A crash can corrupt the store {each}. Move it to DRBD:  {words.STORE_RECIPE}" for each in self.stores
+        )
+        return Report(tuple(done), remaining=(*behind, *self.remaining, *stores, loss))
 
     def _cannot_start(self, state: ClusterState) -> bool:
         node = find_node(state, self.chosen)
@@ -195,7 +208,7 @@ def plan(target: Target, configuration: Configuration, service: Service, wish: F
         found, now = made.report(run.target, run.client), state_of(run.target)
         return found.followed_by(proof.not_running(now, name) or Report(()))
 
-    return Work(name, line, made.steps, made.questions, (made.action(),), tie, prove, settled=SETTLED)
+    return made.warning_in(Work(name, line, made.steps, made.questions, (made.action(),), tie, prove, settled=SETTLED))
 
 
 def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderWish) -> Arrangement | None:
@@ -257,6 +270,7 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
     questions = [f"{subject.name} will run on {source} instead of {subject.home}."] if moves else []
     if chooses and not first:
         questions.append(f"{subject.name} goes on with the files of {source}, even if another node has newer ones.")
+    stores = stocks.stores(found)
     return replace(
         made,
         chosen=source if chooses else "",
@@ -264,6 +278,8 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
         steps=tuple(steps),
         questions=tuple(questions),
         remaining=tuple(remaining),
+        stores=stores,
+        adds_store=any(map(Scope(tuple(new)).root_of, stores)),
     )
 
 
@@ -348,8 +364,3 @@ def _files(stock: Stock) -> int:
 def _hazards(found: Mapping[str, Stock]) -> Iterator[str]:
     for point in sorted({point for each in found.values() for point in each.mount_points}):
         yield f"{point}/{SHELF} will have deleted files. A service that runs as root must not publish that folder."
-    for name in sorted({name for each in found.values() for name in each.open_sqlite}):
-        yield (
-            f"{name} is an open SQLite database. It survives a planned move, but after a crash its copy can be old or "
-            "corrupt. Let a timer write a backup of it into the folder, or use PostgreSQL."
-        )

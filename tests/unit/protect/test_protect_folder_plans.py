@@ -26,13 +26,16 @@ class WithFiles(Nodes):
     def __init__(self, text: str = "") -> None:
         super().__init__(text)
         self.files = {"n1": {}, "n2": {"/srv/shop/a": "1"}}
+        self.more: dict[str, Any] = {}
 
     def call(self, method: str, /, **params: Any) -> Any:
         if method != "folders.inspect":
             return super().call(method, **params)
         if (listed := self.files.get(params["node"])) is None:
             raise ApiError(errors.UNKNOWN_METHOD, "older")
-        return asdict(Stock(dict.fromkeys(params["paths"].splitlines(), Content(True, len(listed), listed=listed))))
+        return asdict(
+            Stock(dict.fromkeys(params["paths"].splitlines(), Content(True, len(listed), listed=listed)), **self.more)
+        )
 
 
 def test_a_running_service_gets_folders_without_a_restart_and_gives_them_back() -> None:
@@ -53,6 +56,16 @@ def test_the_consoles_form_makes_the_same_command() -> None:
     form = protecting.protect(SimpleNamespace(target=nodes, cib=nodes.edit.base))
     work = form.write(nodes.edit, {"units": "shop", "folders": "'/srv/my shop' /etc/shop", "source": "n2"})
     assert work.line == "crm protect shop.service --folder '/srv/my shop' --folder /etc/shop --source n2"
+
+
+@pytest.mark.parametrize("field", ["stores", "open_sqlite"], ids=["present", "0.4.0"])
+@pytest.mark.parametrize("text", ["", "primitive shop ocf:heartbeat:Dummy"])
+def test_a_store_is_a_warning_that_stops_no_script(field: str, text: str) -> None:
+    nodes = WithFiles(text)
+    nodes.more = {field: ["/srv/shop/a"]}
+    work = nodes.protect(folders=SHOP)
+    assert "/srv/shop/a is a store" in work.warnings[-1] and "recipes/drbd" in work.doubt and not work.questions
+    assert not WithFiles(text).protect(folders=SHOP).doubt
 
 
 def test_different_files_need_a_choice() -> None:
