@@ -64,16 +64,22 @@ def mirror_of(cib: _Element, *names: str) -> Mirror | None:
 
 def proposed(cib: _Element, service: str) -> Mirror:
     """Return free ids and a free port."""
+    return Mirror(free_id(cib, f"{service}-files"), free_id(cib, f"{service}-folders"), service, {"port": _port(cib)})
+
+
+def _port(cib: _Element) -> str:
     settings, primitives = Reader(cib), cib.iterfind("configuration/resources//primitive")
     used = {claim.value for each in primitives for claim in claims.of(settings, each) if claim.kind in claims.PORTS}
-    port = next(each for each in map(str, itertools.count(PORT)) if each not in used)
-    return Mirror(free_id(cib, f"{service}-files"), free_id(cib, f"{service}-folders"), service, {"port": port})
+    return next(each for each in map(str, itertools.count(PORT)) if each not in used)
 
 
 def write(configuration: Configuration, mirror: Mirror, nodes: Sequence[str]) -> None:
     """Create or update the clone. `nodes`: the only ones that get a copy; () for no change."""
-    root = configuration.root
-    if configuration.find(mirror.id) is None:
+    root, parameters = configuration.root, dict(mirror.parameters)
+    if configuration.find(mirror.id) is not None:
+        parameters.pop("port", None)
+    else:
+        parameters["port"] = _port(root)  # Another command may have taken the proposed one.
         lines = [
             f"primitive {mirror.id} ocf:vigil:Folders {_OPERATIONS}",
             f"clone {mirror.clone} {mirror.id} meta promotable=true failure-timeout={resources.RETRY}",
@@ -82,7 +88,7 @@ def write(configuration: Configuration, mirror: Mirror, nodes: Sequence[str]) ->
             lines.append(f"location {free_id(root, f'{mirror.clone}-allowed')} {mirror.clone} rule 0: defined #uname")
         configuration.apply(parse("\n".join(lines)), Mode.CREATE)
     element = resource_in(root, mirror.id)
-    for name, value in mirror.parameters.items():
+    for name, value in parameters.items():
         if not value:
             nvpairs.take(nvpairs.pairs(element, PARAMETERS, name))
         elif value != Reader(root).parameter(element, name).text:

@@ -15,7 +15,7 @@ from crm.api.errors import ApiError
 from crm.console.forms import protecting
 from crm.editing.configuration import Configuration
 from crm.protect import giving
-from crm.protect.folders.resources import mirrors
+from crm.protect.folders.resources import mirrors, proposed, write
 from crm.protect.folders.wish import FolderWish
 from crm.wizards.recipes import WizardError
 
@@ -100,6 +100,13 @@ def test_resources_that_were_configured_by_hand_get_a_port_each() -> None:
 def test_mistakes_are_refused(wish: FolderWish, text: str) -> None:
     with pytest.raises(WizardError, match=text):
         WithFiles().protect(folders=wish)
+
+
+def test_two_plans_of_one_moment_get_different_ports() -> None:
+    edit = WithFiles().edit
+    for each in [proposed(edit.root, name) for name in ("web", "wiki")] * 2:
+        write(edit, each, ())
+    assert [each.parameters["port"] for each in mirrors(edit.root)] == ["5470", "5471"]
 
 
 def test_an_older_node_is_named() -> None:
