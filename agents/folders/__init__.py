@@ -18,6 +18,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `stores`, `store_watch` | recognise the files that are rewritten in place |
 | `link`, `rsync`, `rsh`, `holes` | TLS, and rsync and sparse files inside it |
 | `placing`, `shelves` | change the files of a spare, and keep those that nobody else has |
+| `rotations`, `jumps` | logs that a spare has rotated, and the clock of the bin |
 | `kept`, `restoring`, `kept_step` | list, discard and restore the kept files, for `crm files` |
 | `agent` | the parameters and the OCF actions |
 | `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |

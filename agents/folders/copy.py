@@ -18,10 +18,12 @@ from typing import Any, Final
 from agents.folders import edits, mounts, rules, scan, tree
 from agents.folders.journal import Journal
 from agents.folders.ledger import Ledger
+from agents.folders.rotations import Rotations
 from agents.folders.rules import Edit, Evidence, Health, Moment, Row
 from agents.folders.scope import Scope, is_within
 from agents.folders.shelves import Deletions, MassDeletion
 from agents.folders.tree import Entry
+from agents.folders.words import Overruled
 
 REST_S: Final = 0.2
 LOOK_S: Final = 1.0
@@ -64,6 +66,10 @@ class Copy:
         self.lock, self._noting = threading.RLock(), threading.Lock()
         self.term, self.problem, self.evidence = "", "", Evidence(Health.CHECKING)
         self.edits: dict[str, Edit] = {}
+        self.displaced: dict[str, tuple[str, Row]] = {}
+        """Name and row of the edited files, by their `edits.identity`. They may have other names now."""
+        self.rotations = Rotations(self.ledger)
+        self.overruled: Overruled | None = None
         self.deleted: dict[str, Moment] = {}
         """The deletions that this spare has received after the moment up to which it is complete."""
         self._front: Moment = ()
@@ -93,6 +99,15 @@ class Copy:
     def front(self) -> Moment:
         """The moment of the latest change that this spare has. It is empty if the notes cannot tell."""
         return max(self._front, tuple(self.notes.position)) if self.notes.terms else ()
+
+    def is_overruled(self, name: str) -> bool:
+        """Return whether an operator has just decided against this node's version of a file."""
+        order = self.overruled
+        if order is None or order.scope != self.scope.digest or order.is_done(self.notes.era, self.notes.scope):
+            return False
+        return self.scope.root_of(name) in order.roots and any(
+            each[0] >= order.era for each in self.notes.terms.values()
+        )
 
     def advance(self, front: Moment) -> None:
         self._front = max(self._front, front)
@@ -296,6 +311,11 @@ class Copy:
 
     def _audit(self, names: set[str]) -> None:
         differing = self._compare(names) if names else []
+        if not self.edits:
+            self.displaced = {}
+        self.displaced.update(
+            (edits.identity(row.stamp), (name, row)) for name, _, row in differing if row and row.mtime
+        )
         self.ledger.write((name, None) for name, _, _ in differing if not self.scope.has(name))
         for name in names:
             self.edits.pop(name, None)

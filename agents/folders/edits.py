@@ -28,8 +28,8 @@ def edit_of(name: str, entry: Entry | None, row: Row | None, notes: Notes) -> Ed
     if row is None and entry and not file:
         return Edit(Kind.TOUCHED, entry.ctime_ns / 1e9)
     if row is None or row.mtime is None:
-        return Edit(Kind.GAINED, file.ctime_ns / 1e9, file=_identity(file.stamp)) if file else Edit(Kind.TOUCHED)
-    lost = Edit(Kind.LOST, tick=row.tick if row.term == notes.term else 0, file=_identity(row.stamp))
+        return Edit(Kind.GAINED, file.ctime_ns / 1e9, file=identity(file.stamp)) if file else Edit(Kind.TOUCHED)
+    lost = Edit(Kind.LOST, tick=row.tick if row.term == notes.term else 0, file=identity(row.stamp))
     noted_ns = int(row.stamp.split()[1])
     if file is None:
         # A deletion renews the time of the folder. A snapshot, a backup or a power cut leaves an earlier one.
@@ -37,12 +37,12 @@ def edit_of(name: str, entry: Entry | None, row: Row | None, notes: Notes) -> Ed
         return Edit(Kind.DELETED, changed_ns / 1e9, file=lost.file) if changed_ns > noted_ns else lost
     mtime = file.mtime_ns / 1e9
     if mtime < row.mtime:
-        reverted = Edit(Kind.REVERTED, file.ctime_ns / 1e9, file=_identity(file.stamp))
+        reverted = Edit(Kind.REVERTED, file.ctime_ns / 1e9, file=identity(file.stamp))
         return reverted if file.ctime_ns > noted_ns else lost._replace(file="")
     # After a power cut, a file that was never flushed can have its name, but no content.
     if mtime == row.mtime and file.size in (0, row.size):
         return Edit(Kind.TOUCHED) if file.size == row.size else lost._replace(file="")
-    return Edit(Kind.GAINED, file.ctime_ns / 1e9, file=_identity(file.stamp))
+    return Edit(Kind.GAINED, file.ctime_ns / 1e9, file=identity(file.stamp))
 
 
 def weigh(scope: Scope, ledger: Ledger, notes: Notes, edits: Mapping[str, Edit], units: Sequence[str]) -> Evidence:
@@ -60,7 +60,7 @@ def weigh(scope: Scope, ledger: Ledger, notes: Notes, edits: Mapping[str, Edit],
     return rules.judge(notes, disk, lambda since_s, until_s: _has_started(tuple(units), since_s, until_s))
 
 
-def _identity(stamp: str) -> str:
+def identity(stamp: str) -> str:
     """Return the parts of a file's stamp that a rename keeps."""
     inode, _, *rest = stamp.split()
     return " ".join((inode, *rest))

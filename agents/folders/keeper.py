@@ -21,6 +21,7 @@ from agents.folders import lacks, rules, shelves, store_watch, tree, words
 from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
 from agents.folders.copy import Copy
+from agents.folders.jumps import Jumps
 from agents.folders.link import Certificates
 from agents.folders.peers import Giver, Peer, Taker
 from agents.folders.rules import Evidence, Health, Kind, Report
@@ -28,7 +29,7 @@ from agents.folders.service import Service
 from agents.folders.source import OPEN_S, Source
 from agents.folders.spare import InUse, Spare
 from agents.folders.witnesses import Witnesses
-from agents.folders.words import Condition, Loss
+from agents.folders.words import Condition, Loss, Overruled
 from agents.measurement import Measurement
 from agents.readable import readable
 from agents.replicated import verdict
@@ -124,6 +125,10 @@ class Keeper:
         sight = self._members.sight(copy.notes.record)
         if sight.agreed:
             copy.note(record=sight.agreed.text())
+        name = words.OVERRULED.format(self._given.instance)
+        copy.overruled = Overruled.parse(sight.view.own.get(name, ""))
+        if copy.overruled and copy.overruled.is_done(copy.notes.era, copy.notes.scope):
+            self._members.forget(self._me, name)
         if copy.unmounted and (self._me in sight.chosen or (sight.record and sight.record.era != copy.notes.era)):
             copy.note(mounts=[])  # The operator begins anew. Only fstab still counts.
         return self._with_own(sight)
@@ -219,7 +224,9 @@ class Keeper:
             self._spare = self._spare or Spare(self._copy, node, addresses, self._certificates, self._service.user)
             self._spare.addresses = addresses
             self._spare.entitled = sight.record is not None and self._me in sight.record.entitled
-            self._complete_at = self._spare.complete_at or self._complete_at
+            # After a new connection, the source no longer knows since when a file is lacking.
+            if self._complete_at is None or not self._spare.lacking:
+                self._complete_at = self._spare.complete_at or self._complete_at
             self._lag_s = self._complete_at and time.monotonic() - self._complete_at + CALM_S
 
     def _addresses(self, node: str) -> tuple[tuple[str, int], ...]:
@@ -454,12 +461,16 @@ class Keeper:
                 time.sleep(store_watch.LOOK_S)
 
     def _tend_shelves(self) -> None:
+        copy = self._copy
+        jumps = Jumps(copy.home / "clock", time.time(), time.monotonic())
         while True:
             with suppress(OSError):
-                found = shelves.Shelves(self._copy.scope, self._copy.home)
-                self._aside = ", ".join(found.with_files_aside())
+                found = shelves.Shelves(copy.scope, copy.home)
+                copy.rotations.review(found, time.monotonic(), repairing=bool(copy.edits))
+                self._aside = ", ".join(found.with_files_aside(copy.rotations.hides))
+                skipped_s = jumps.skipped_s(now_s := time.time(), time.monotonic())
                 for each in found.existing():
-                    shelves.tidy(each)
+                    shelves.tidy(each, now_s=now_s, skipped_s=skipped_s)
             time.sleep(SHELVES_S)
 
 

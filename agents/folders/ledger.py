@@ -97,6 +97,12 @@ class Ledger:
             found = database.execute("select name from files where term = ? and tick > ?", (term, tick))
             return [os.fsdecode(name) for (name,) in found]
 
+    def named(self, part: str) -> list[str]:
+        """Return the files with this last name, in any folder."""
+        query, ending = "select name from files where substr(name, ?) = ? and mtime not null", os.fsencode(f"/{part}")
+        with self._using() as database:
+            return [os.fsdecode(name) for (name,) in database.execute(query, (-len(ending), ending))]
+
     def count(self) -> int:
         with self._using() as database:
             return int(database.execute("select count(*) from files").fetchone()[0])

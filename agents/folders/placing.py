@@ -3,7 +3,8 @@
 A file reaches the disk before it gets its name, and its name before its row in the ledger. A row goes before its file.
 So after a power cut no file is torn, and the ledger lists nothing that is missing.
 
-A version that the source has had goes to the bin. Any other is set aside, and stays in its place if that fails.
+A version that the source has had goes to the bin, also under another name. Any other is set aside, and stays in its
+place if that fails.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from agents.folders import holes, rules, shelves, tree
+from agents.folders import edits, holes, rules, shelves, tree
 from agents.folders.copy import Copy, row_for
 from agents.folders.rules import Row
 from agents.folders.scope import Scope, parent_of
@@ -137,7 +138,7 @@ class Placer:
                 os.unlink(path)
                 return False
             known = found.kind == tree.FOLDER or self._is_known(path, found, row)
-            self._keep(path, name, DELETED if known else ASIDE)
+            self._keep(path, found, row, DELETED if known else ASIDE)
             if found.kind == tree.FOLDER:
                 self._remove_folder(path, found)
                 return False
@@ -170,8 +171,8 @@ class Placer:
                     flush([name] if old.kind == tree.FILE else [])
                     return old
                 if not whole or old.size <= MAX_GROWN_BYTES:
-                    known = whole or self._is_known(path, old, self._copy.ledger.row(name))
-                    self._keep(path, name, REPLACED if known else ASIDE)
+                    row = self._copy.ledger.row(name)
+                    self._keep(path, old, row, REPLACED if whole or self._is_known(path, old, row) else ASIDE)
             if fresh.kind == tree.FOLDER:
                 _make_like(new, name)
                 set_time(entry)
@@ -182,14 +183,21 @@ class Placer:
             return placed if untouched else None
 
     def _is_known(self, path: str, found: Entry, row: Row | None) -> bool:
+        name, former = self._copy.displaced.get(edits.identity(found.stamp), (found.name, None))
+        # On a source that has crashed, the new name is the application's work, such as the end of an upload.
+        if former and name != found.name and not self._copy.notes.leading:
+            return rules.is_superseded(former, former.stamp, self._history)
         # A stamp also changes when a lock is removed, and when another name of the file goes to the bin.
         excused = found.name in self._failed or os.lstat(path).st_nlink > 1
         is_equal = row and excused and (row.size, row.mtime) == (found.size, found.mtime_ns / 1e9)
         return rules.is_superseded(row, row.stamp if row and is_equal else found.stamp, self._history)
 
-    def _keep(self, path: str, name: str, part: str) -> None:
+    def _keep(self, path: str, found: Entry, row: Row | None, part: str) -> None:
+        overruled = part == ASIDE and self._copy.is_overruled(found.name)
+        if part == ASIDE and not overruled and (row is None or row.stamp != found.stamp):
+            self._copy.rotations.add(found)
         try:
-            self.shelves.keep(path, name, part)
+            self.shelves.keep(path, found.name, part, overruled=overruled)
         except OSError:
             if part == ASIDE:
                 raise

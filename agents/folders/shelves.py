@@ -7,6 +7,7 @@
     mass/            one note for each mass deletion
 
 A batch has the files of one minute under their whole paths, in folders with the owners and modes of the real ones.
+Its name has "-overruled" if a person has decided against these files with `--source`. They raise no warning.
 Version 0.3.0 has written one batch for each hour, in which all folders belong to root.
 
 The bin keeps a file for a day, and a mass deletion for a week. If room is short, replaced files go first, and mass
@@ -20,6 +21,7 @@ import errno
 import hashlib
 import itertools
 import json
+import math
 import os
 import re
 import shutil
@@ -55,6 +57,7 @@ MASS_FILES, MASS_MOST_FILES = 1000, 10
 BURST_S: Final = 3
 """Removals with shorter pauses between them are one act."""
 _NOTES: Final = "mass"
+_OVERRULED: Final = "-overruled"
 _PRIVATE: Final = 0o700
 _MINUTE, _HOUR = "%Y-%m-%dT%H%MZ", "%Y-%m-%d-%Hh"
 _BATCH: Final = re.compile(r"(?:(\d{4}-\d\d-\d\dT\d{4}Z)|(\d{4}-\d\d-\d\d-\d\dh))(?:-(\d+))?")
@@ -152,28 +155,35 @@ class Shelves:
                     found.setdefault((given.st_dev, given.st_ino), shelf)
         return sorted(found.values())
 
-    def with_files_aside(self) -> list[str]:
-        places = (f"{shelf}/{ASIDE}" for shelf in self.existing())
-        return [each for each in places if not tree.is_empty(Scope((each,)), each)]
+    def with_files_aside(self, hides: Callable[[str, int], bool] = lambda *_: False) -> list[str]:
+        """Return the places with files that a person has to decide about. `hides` gets former name and inode."""
 
-    def keep(self, path: str, name: str, part: str) -> None:
+        def is_open(batch: Batch) -> bool:
+            def skips(name: str, inode: int) -> bool:
+                return hides(name.removeprefix(batch.path), inode)
+
+            return _OVERRULED not in batch.name and not tree.is_empty(Scope((batch.path,)), batch.path, skips)
+
+        return [f"{shelf}/{ASIDE}" for shelf in self.existing() if any(map(is_open, batches(shelf, ASIDE)))]
+
+    def keep(self, path: str, name: str, part: str, *, overruled: bool = False) -> None:
         """Keep a file, a link or a folder without its content. Call this while its folders still exist. Raise OSError.
 
         A file gets a second name on the shelf. So its own name is never missing while it is replaced. Of a file that
         changes all the time, the bin keeps the first and the last version of each minute.
         """
-        self._keep(path, name, part, self.of(parent_of(name)))
+        self._keep(path, name, part, self.of(parent_of(name)), self._begun() + _OVERRULED * overruled)
 
     def keep_in_bin(self, batch: Batch, name: str) -> None:
         """Give a file that is set aside a second name in the bin."""
         with tree.folder(batch.path) as top, tree.reach(name, below=top) as path:
-            self._keep(path, name, REPLACED, batch.shelf, top, has_rights=batch.has_rights)
+            self._keep(path, name, REPLACED, batch.shelf, self._begun(has_rights=batch.has_rights), top)
 
-    def _keep(self, path: str, name: str, part: str, place: str, below: str = "/", *, has_rights: bool = True) -> None:
+    def _begun(self, *, has_rights: bool = True) -> str:
         now_s = self._clock()
-        begun = (
-            time.strftime(_MINUTE, time.gmtime(now_s)) if has_rights else time.strftime(_HOUR, time.localtime(now_s))
-        )
+        return time.strftime(_MINUTE, time.gmtime(now_s)) if has_rights else time.strftime(_HOUR, time.localtime(now_s))
+
+    def _keep(self, path: str, name: str, part: str, place: str, begun: str, below: str = "/") -> None:
         is_folder = stat.S_ISDIR(os.lstat(path).st_mode)
         with entered(place) as shelf:
             for number in itertools.count(1):
@@ -212,7 +222,7 @@ def batches(shelf: str, *parts: str) -> list[Batch]:
     for part in parts:
         with suppress(*tree.ABSENT), tree.folder(f"{shelf}/{part}") as path:
             for name in os.listdir(path):
-                time_s, number, has_rights = _read_name(name)
+                time_s, number, has_rights = _read_name(name.replace(_OVERRULED, ""))
                 with suppress(FileNotFoundError):
                     found.append(
                         Batch(time_s or os.lstat(f"{path}/{name}").st_mtime, number, shelf, part, name, has_rights)
@@ -251,18 +261,21 @@ def make_room(shelf: str, size: int) -> None:
         lacking = size + min(usage.total * RESERVE, MAX_RESERVE_BYTES) - usage.free
         if size and (lacking <= 0 or lacking <= sum(_blocks(each.path) for each in batches(shelf, *BIN))):
             if usage.free - size < _roomy_bytes(usage.total):
-                tidy(shelf, size)
+                tidy(shelf, size, skipped_s=math.inf)
             lacking -= shutil.disk_usage(path).free - usage.free
         if size and lacking > 0:
             raise NoRoom(errno.ENOSPC, f"{size} bytes do not fit into the file system of {shelf}")
 
 
-def tidy(shelf: str, needed: int = 0, now_s: float | None = None) -> None:
-    """Remove from the bin what is old, or whose room is needed. Files that are set aside are never removed."""
+def tidy(shelf: str, needed: int = 0, now_s: float | None = None, *, skipped_s: float = 0) -> None:
+    """Remove from the bin what is old, or whose room is needed. Files that are set aside are never removed.
+
+    `skipped_s`: the clock has jumped ahead by so much.
+    """
     now_s = time.time() if now_s is None else now_s
     with suppress(*tree.ABSENT), tree.folder(shelf) as path:
         masses = mass_deletions(shelf)
-        for name in [name for name, each in masses.items() if now_s - each.until_s > MASS_S]:
+        for name in [name for name, each in masses.items() if now_s - skipped_s - each.until_s > MASS_S]:
             del masses[name]
             os.unlink(f"{path}/{_NOTES}/{name}")
         plain, precious = [], []
@@ -270,7 +283,7 @@ def tidy(shelf: str, needed: int = 0, now_s: float | None = None) -> None:
             age_s = now_s - batch.time_s - BATCH_S
             if any(map(batch.belongs_to, masses.values())) or (batch.part == DELETED and age_s < MASS_WINDOW_S):
                 precious.append(batch)
-            elif age_s > DELETED_S:
+            elif age_s - skipped_s > DELETED_S:
                 remove(batch)
             else:
                 plain.append(batch)

@@ -176,17 +176,21 @@ def walk(scope: Scope, top: str = "") -> Iterator[Entry]:
     return filter(None, (entry_at(path, name) for path, name in paths(scope, top)))
 
 
-def is_empty(scope: Scope, root: str) -> bool:
-    """Return whether a root has nothing but folders. Unlike `walk`, this does not read a large folder to its end."""
+def is_empty(scope: Scope, root: str, skips: Callable[[str, int], bool] | None = None) -> bool:
+    """Return whether a root has nothing but folders. Unlike `walk`, this does not read a large folder to its end.
+
+    `skips` gets name and inode of a file, and says whether it is left out.
+    """
     if (top := look(root)) is None or top.kind != FOLDER:
         return top is None
     waiting = [root]
     while waiting:
         with suppress(*ABSENT), folder(name := waiting.pop()) as path, os.scandir(path) as content:
             for each in (each for each in content if not scope.skips(f"{name}/{each.name}")):
-                if each.is_symlink() or each.is_file(follow_symlinks=False):
+                if not (each.is_symlink() or each.is_file(follow_symlinks=False)):
+                    waiting.append(f"{name}/{each.name}")
+                elif not (skips and skips(f"{name}/{each.name}", each.stat(follow_symlinks=False).st_ino)):
                     return False
-                waiting.append(f"{name}/{each.name}")
     return True
 
 

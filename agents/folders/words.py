@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -31,6 +32,31 @@ STORES: Final = "{}-stores"
 WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES, STORES)
 LOSS: Final = "{}-loss"
 """The `Loss` with which this primary has taken over. There is none after a planned move."""
+OVERRULED: Final = "{}-overruled"
+"""`crm protect --source` sets an `Overruled` on the nodes whose differences it has shown. Version 0.4.0 ignores it."""
+
+
+class Overruled(NamedTuple):
+    """A person has decided against a node's files in `roots`. That holds for its first copy of this era and scope."""
+
+    era: int
+    scope: str
+    roots: tuple[str, ...]
+
+    @classmethod
+    def parse(cls, value: str) -> Overruled | None:
+        try:
+            era, scope, roots = json.loads(value)[:3]
+            return cls(int(era), str(scope), tuple(map(str, roots)))
+        except (ValueError, TypeError, KeyError, OverflowError):
+            return None
+
+    @property
+    def value(self) -> str:
+        return json.dumps(self)
+
+    def is_done(self, era: int, scope: str) -> bool:
+        return era >= self.era and scope == self.scope
 
 
 class Loss(NamedTuple):

@@ -17,6 +17,7 @@ from agents.folders.copy import Copy
 from agents.folders.link import Certificates
 from agents.folders.peers import Giver, Peer, Taker
 from agents.folders.scope import Scope
+from agents.folders.shelves import Shelves
 from agents.folders.source import Source
 from agents.folders.spare import Spare
 
@@ -129,6 +130,12 @@ class Inside:
         if names:
             self._copy.note(stores=list(names))
         return list(self._copy.notes.stores)
+
+    def warns(self, now: float = 0) -> bool:
+        """Review the files that are set aside, as the keeper does."""
+        store, rotations = Shelves(SCOPE, self._copy.home), self._copy.rotations
+        rotations.review(store, now, repairing=bool(self._copy.edits))
+        return bool(store.with_files_aside(rotations.hides))
 
     def fit(self) -> list[str]:
         assert isinstance(self._role, Source)

@@ -448,10 +448,12 @@ def test_a_mount_that_hides_the_files_deletes_none(nodes: Nodes) -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.needs("commit:a04808ec")
+@pytest.mark.parametrize(
+    "commit", [pytest.param(each, marks=pytest.mark.needs(f"commit:{each}")) for each in ("a04808ec", "f46240c8")]
+)
 @pytest.mark.parametrize("order", ["ab", "ba"])
-def test_nodes_of_0_3_0_upgrade_one_by_one_without_a_new_copy(tmp_path: Path, order: str) -> None:
-    words = ["git", "archive", "a04808ec", "agents", "crm", "messaging", "tests/integration/folder_nodes.py"]
+def test_earlier_nodes_upgrade_one_by_one_without_a_new_copy(tmp_path: Path, order: str, commit: str) -> None:
+    words = ["git", "archive", commit, "agents", "crm", "messaging", "tests/integration/folder_nodes.py"]
     packed = subprocess.run(words, cwd=Path(__file__).parents[2], capture_output=True, check=True).stdout
     subprocess.run(["tar", "-xC", tmp_path], input=packed, check=True)
     nodes = Nodes(tmp_path)

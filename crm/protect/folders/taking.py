@@ -49,6 +49,8 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 PROMOTION_S: Final = 300
+CLOCKS_S: Final = 5
+"""A first era is the time of the source's clock, which may be so much behind this node's."""
 FIRST_COPY_S: Final = 30
 """Time for which the command waits for the spares. A longer copy goes on without it."""
 
@@ -67,6 +69,9 @@ class Arrangement:
     remaining: tuple[str, ...] = ()
     stores: tuple[str, ...] = ()
     adds_store: bool = False
+    overruled: tuple[str, ...] = ()
+    """The nodes whose differences in the `compared` folders the user has seen, and has decided against."""
+    compared: tuple[str, ...] = ()
 
     @property
     def scope(self) -> Scope:
@@ -96,7 +101,7 @@ class Arrangement:
 
     def prepare(self, target: Target, client: str) -> None:
         """Commit the clone, and wait until the chosen node is its source."""
-        before = _record(state_of(target), self.mirror.id)
+        before = _record(state := state_of(target), self.mirror.id)
         failure = WizardError(f"{self.chosen} has not become the source. See:  crm why {self.mirror.clone}")
 
         def waiting() -> str:
@@ -109,6 +114,8 @@ class Arrangement:
             return "" if done or _is_held(state, self.mirror, self.chosen) else self.chosen
 
         with ExitStack() as undo:
+            undo.callback(self._overrule, target, None)
+            self._overrule(target, self._era(before, state.now))
             if self.chosen:
                 undo.callback(self._withdraw, target)
                 self._choose(target, self.chosen)
@@ -170,6 +177,17 @@ class Arrangement:
             if node.name == chosen or name in node.attributes:
                 value = RESTORE if node.name == chosen else None
                 target.call("attribute.update", node=node.name, name=name, value=value, lifetime="reboot")
+
+    def _era(self, before: Record | None, now_s: int) -> int:
+        """Return the least era of the record after `prepare`. Without a record, the nodes may know a former one."""
+        return before.era + bool(self.chosen) if before else now_s - CLOCKS_S
+
+    def _overrule(self, target: Target, era: int | None) -> None:
+        name = words.OVERRULED.format(self.mirror.id)
+        value = None if era is None else words.Overruled(era, self.scope.digest, self.compared).value
+        for node in self.overruled:
+            with suppress(ApiError):  # Then its files raise a warning.
+                target.call("attribute.update", node=node, name=name, value=value, lifetime="reboot")
 
     def _withdraw(self, target: Target) -> None:
         with suppress(ApiError):
@@ -279,6 +297,8 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
         questions=tuple(questions),
         remaining=tuple(remaining),
         stores=stores,
+        overruled=tuple(node for node in found if differences and node != source),
+        compared=tuple(compared),
         adds_store=any(map(Scope(tuple(new)).root_of, stores)),
     )
 

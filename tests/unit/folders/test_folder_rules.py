@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from agents.folders import rules, survey, tree, words
+from agents.folders import rotations, rules, survey, tree, words
 from agents.folders.rules import Progress, Report
 from agents.folders.scope import Scope, order_of
 from agents.replicated.record import Record
@@ -75,6 +75,21 @@ def test_a_walk_is_sorted_and_follows_no_link(tmp_path: Path) -> None:
     names = [each.name for each in tree.walk(Scope((str(tmp_path),)))]
     assert names == sorted(names, key=order_of) and len(names) == 7
     assert tree.look(f"{tmp_path}/link/b") is None
+
+
+def test_each_generation_names_its_log() -> None:
+    dice = random.Random(1)
+    for _ in range(500):
+        stem, extension = dice.choice((("access", ".log"), ("php8.2-fpm", ".log"), ("log", ".smbd"), ("messages", "")))
+        mark = dice.choice((f".{dice.randrange(99)}", "-20270102", "_2027-01-02"))
+        name = dice.choice((stem + extension + mark, stem + mark + extension)) + dice.choice(("", ".gz", ".xz"))
+        assert rotations.log_of(f"/srv/{name}") == stem + extension and not rotations.log_of(stem + extension)
+
+
+def test_any_value_is_an_order_or_none() -> None:
+    dice, parts = random.Random(1), ("7", '"x"', '["/srv"]', "null", "{}", "1e999", "")
+    texts = (dice.choice(("[%s]", "%s")) % ",".join(dice.choices(parts, k=dice.randrange(5))) for _ in range(20000))
+    assert {None, words.Overruled(7, "x", ("/srv",))} <= set(map(words.Overruled.parse, texts))
 
 
 def test_databases_are_recognised(tmp_path: Path) -> None:

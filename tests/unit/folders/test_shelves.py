@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from agents.folders import shelves
+from agents.folders.jumps import Jumps
 from agents.folders.scope import Scope
 from agents.folders.shelves import ASIDE, BIN, DELETED, REPLACED, Deletions, MassDeletion, NoRoom, Shelves
 
@@ -97,6 +98,32 @@ def test_the_bin_keeps_a_day_a_mass_deletion_a_week_and_the_rest_stays(disk):
         shelves.tidy(disk.shelf, now_s=NOON + age_s)
         assert disk.names(*BIN) == left
     assert disk.names(ASIDE) == ["unseen"] and not shelves.mass_deletions(disk.shelf)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_clock_that_jumps_empties_no_bin(disk, restarts):
+    disk.put("plain", DELETED, NOON)
+    disk.put("mass", DELETED, NOON - HOUR)
+    disk.at(NOON).hold(MassDeletion(str(disk.root), NOON - HOUR, NOON - HOUR, 20))
+    jumps = Jumps(disk.home / "clock", NOON, 0)
+    assert jumps.skipped_s(NOON, 0) == 0
+    for passed_s, left in ((0, ["mass", "plain"]), (DAY - 1, ["mass", "plain"]), (2 * DAY, ["mass"]), (8 * DAY, [])):
+        now_s = NOON + 400 * DAY + passed_s
+        if restarts and not passed_s:
+            jumps = Jumps(disk.home / "clock", now_s, 0)
+        shelves.tidy(disk.shelf, now_s=now_s, skipped_s=jumps.skipped_s(now_s, passed_s))
+        assert disk.names(*BIN) == left
+    assert jumps.skipped_s(now_s, passed_s) == 0
+
+
+def test_overruled_files_stay_without_a_warning(disk):
+    (path := disk.root / "fresh").touch()
+    disk.at(NOON).keep(str(path), str(path), ASIDE, overruled=True)
+    shelves.tidy(disk.shelf, now_s=NOON + 100 * DAY)
+    assert disk.names(ASIDE) == ["fresh"] and not disk.at(NOON).with_files_aside()
+    assert [(each.time_s, each.has_rights) for each in shelves.batches(disk.shelf, ASIDE)] == [(NOON, True)]
+    disk.put("later", ASIDE, NOON)
+    assert disk.at(NOON).with_files_aside()
 
 
 def test_replaced_files_give_way_first_and_mass_deletions_last_and_only_as_far_as_needed(disk):
