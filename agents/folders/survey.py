@@ -86,7 +86,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     sqlite = {name for _, name, is_folder in in_use if not is_folder and stores.is_sqlite(name)}
     problems += _of_users(in_use, databases)
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
-    problems += [_not_copied(f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
+    problems += [_not_copied(each, f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
     points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
     hidden = {root: _HIDDEN.sub(r"\g<0>private/", root) for root in scope.roots}
     private = {root: real for root, real in hidden.items() if real != root and os.path.realpath(root) == real}
@@ -113,16 +113,16 @@ def _of_users(in_use: Sequence[tuple[str, str, bool]], databases: Mapping[str, s
         {name for program, name, is_folder in in_use if not is_folder and re.match("qemu|kvm$", program)}
     ):
         yield _not_copied(
-            f"a running virtual machine uses {name}", "put it on shared storage, then", "crm protect --vm"
+            name, f"a running virtual machine uses {name}", "put it on shared storage, then", "crm protect --vm"
         )
     running = {_SERVERS[program]: name for program, name, is_folder in in_use if is_folder and program in _SERVERS}
     for product, name in {**databases, **running}.items():
         cause = f"{name} belongs to {product}, and a copy of its files would be corrupt"
-        yield _not_copied(cause, "use", f"crm script run {product.lower()}")
+        yield _not_copied(product, cause, "use", f"crm script run {product.lower()}")
 
 
-def _not_copied(cause: str, remedy: str = "", command: str = "") -> Obstacle:
-    return Obstacle(Unmet.NOT_COPIED, printable(cause), printable(remedy), command)
+def _not_copied(item: str, cause: str, remedy: str = "", command: str = "") -> Obstacle:
+    return Obstacle(Unmet.NOT_COPIED, printable(cause), printable(remedy), command, item=printable(item))
 
 
 def _count(content: Content, entry: Entry) -> None:
@@ -141,17 +141,17 @@ def _count(content: Content, entry: Entry) -> None:
 
 def _of_places(scope: Scope) -> Iterator[Obstacle]:
     if shutil.which("rsync") is None:
-        yield Obstacle(Unmet.SOFTWARE_MISSING, "the program rsync is not installed")
+        yield Obstacle(Unmet.SOFTWARE_MISSING, "the program rsync is not installed", item="rsync")
     for root in scope.roots:
         if (real := os.path.realpath(root)) != root:
             cause = f"{root} leads through a link, and links are never followed"
-            yield _not_copied(cause, f"expected {real} or {parent_of(real)}")
-    yield from (_not_copied(f"{point} is in /etc/fstab, but not mounted") for point in mounts.missing(scope))
+            yield _not_copied(root, cause, f"expected {real} or {parent_of(real)}")
+    yield from (_not_copied(point, f"{point} is in /etc/fstab, but not mounted") for point in mounts.missing(scope))
     kinds = mounts.mounted()
     deepest = {max((each for each in kinds if is_within(root, each)), key=len, default="") for root in scope.roots}
     for point, kind in kinds.items():
         if (point in deepest or scope.has(point)) and _SHARED.fullmatch(kind):
-            yield _not_copied(f"{point} is shared storage ({kind}), which needs no copy")
+            yield _not_copied(point, f"{point} is shared storage ({kind}), which needs no copy")
 
 
 def _in_use(scope: Scope) -> Iterator[tuple[str, str, bool]]:

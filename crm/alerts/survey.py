@@ -18,7 +18,7 @@ from crm.policy import needs
 from crm.policy.model import ClusterState
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
-from crm.verbs.status import updating
+from crm.verbs.status import folders, updating
 from crm.verbs.status.model import ClusterStatus, ResourceStatus, State
 from crm.verbs.status.outages import AWAY, failures_of, outage
 from crm.verbs.status.read import of_state
@@ -61,7 +61,7 @@ def picture_of(
         node for node in status.nodes if not node.kind and (node.state != "online" or "shutting down" in node.notes)
     ]
     return Picture(
-        _with_needs(state, found),
+        _with_losses(state, _with_needs(state, found)),
         tuple(_problems(status, bool(away))),
         idle=not status.activity,
         fates=tuple(filter(None, map(Observer(state, status, about).fate, told))) if told else (),
@@ -84,6 +84,13 @@ def _with_needs(state: ClusterState, found: tuple[Service, ...]) -> tuple[Servic
             names = " ".join(needs.services_of(state, own))
             by_id[service.id] = replace(by_id[service.id], needs=names, needs_met_s=needs.met_since(state, own))
     return tuple(by_id.values())
+
+
+def _with_losses(state: ClusterState, found: tuple[Service, ...]) -> tuple[Service, ...]:
+    losses = folders.losses(state)
+    return tuple(
+        replace(each, loss=loss.text, loss_s=loss.at_s) if (loss := losses.get(each.id)) else each for each in found
+    )
 
 
 def _without_quorum(status: ClusterStatus, finding: Finding) -> Problem:

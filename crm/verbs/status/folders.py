@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from typing import Final
 
 from agents.folders import words
-from agents.folders.words import Condition
+from agents.folders.words import Condition, Loss
 from crm.commands.switchover import Switchover
 from crm.health.codes import Code
 from crm.health.finding import Finding
-from crm.policy.model import Node
-from crm.policy.replicas import folders, lifetime, records
+from crm.policy.model import ClusterState, Node
+from crm.policy.replicas import copies, folders, lifetime, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
 from crm.verbs.status.of_copies import finding
 from crm.verbs.status.remedy import Remedy, Step
 
-_CORRECT: Final = Step("Correct that, or leave these files out with --exclude. They are tried again by themselves.")
+_CORRECT: Final = Step("Correct that. The files are tried again by themselves.")
+"""It does not advise --exclude, because any such file may be a part of a store."""
+_MOVE: Final = Step("Move the store out of the mirrored folder, to DRBD", words.STORE_RECIPE)
 
 
 def warnings(data: Copies) -> Iterator[Finding]:
@@ -25,6 +28,7 @@ def warnings(data: Copies) -> Iterator[Finding]:
         return
     if reason := without_source(data):
         yield finding(data, Code.REPLICA_BEHIND, reason, choice(data), condition="no-source")
+    yield from _stores(data)
     primary = next((node.name for node in data.primaries), "NODE")
     for node in data.running:
         names = (words.ASIDE, words.WITHHELD, words.TROUBLE, words.RELOAD)
@@ -44,13 +48,39 @@ def warnings(data: Copies) -> Iterator[Finding]:
         if trouble:
             role = "primary" if node in data.primaries else "spare"
             yield finding(
-                data, Code.FILES_NOT_COPIED, f"{node.name} {trouble}", _CORRECT, node=node.name, condition=role
+                data,
+                Code.FILES_NOT_COPIED,
+                f"{node.name} {trouble}",
+                _MOVE if _names_store(data, trouble) else _CORRECT,
+                node=node.name,
+                condition=role,
             )
         if reload:
             remedy = Step("Correct the changed file. That reloads the service again.")
             yield finding(
                 data, Code.RELOAD_FAILED, f"the reload on {node.name} has failed: {reload}", remedy, node=node.name
             )
+
+
+def _stores(data: Copies) -> Iterator[Finding]:
+    """Yield findings without a node, so that an acceptance outlasts a failover."""
+    for path in folders.stores(data.name, data.running):
+        reason = f"{path} is a store that is rewritten in place. {words.STORE_RISK}"
+        accept = Step("To accept the risk", f"crm cluster accept {Code.STORE_IN_MIRROR} {shlex.quote(path)}")
+        yield finding(data, Code.STORE_IN_MIRROR, reason, Remedy(_MOVE, accept), item=path)
+
+
+def _names_store(data: Copies, text: str) -> bool:
+    return any(path in text for path in folders.stores(data.name, data.running))
+
+
+def losses(state: ClusterState) -> dict[str, Loss]:
+    """Return what the last failover may have lost, by the ids of the service and of its mirror."""
+    found = {}
+    for data in (each for each in copies.read(state) if each.agent == records.FOLDERS):
+        for loss in filter(None, (folders.loss(data.name, node) for node in data.primaries)):
+            found[_service(data)] = found[data.clone.id] = loss
+    return found
 
 
 def remedy_for(data: Copies, node: Node) -> Step:

@@ -7,10 +7,12 @@ from test_old_data import Paper
 
 from agents.measurement import Measurement
 from agents.replicated.record import Record
+from crm.alerts.survey import picture_of
 from crm.commands.costs import Refused
 from crm.commands.nodes import Standby
 from crm.commands.switchover import Switchover
 from crm.policy.replicas.records import FOLDERS
+from crm.verbs.status.read import read
 
 RECORD = Record("x", 1, 1, "n1", ("n2",), False).text()
 
@@ -46,6 +48,26 @@ def test_a_planned_move_to_a_spare_that_differs_asks(difference: str) -> None:
 
 def test_a_disk_that_cannot_be_written_has_its_own_remedy() -> None:
     assert "mount it for writing" in mirror(("1001", "1000"), ("entitled", "unwritable")).findings()["replica-behind"]
+
+
+def test_each_store_is_one_finding_and_no_remedy_excludes_its_parts() -> None:
+    stores, trouble = '["/srv/a.db", "/srv/b, c"]', "cannot copy /srv/a.db-wal (it is rewritten all the time)"
+    paper = mirror(("1001", "500"), ("entitled", "partial"), stores=stores, trouble=trouble)
+    paper.set("n1", "data-stores", stores)
+    found = [each for each in read(paper.cib, None, 1).verdict.findings if each.code == "store-in-mirror"]
+    assert [(each.item, each.node, each.is_acceptable) for each in found] == [
+        ("/srv/a.db", "", True),
+        ("/srv/b, c", "", True),
+    ]
+    assert "recipes/drbd" in paper.findings()["files-not-copied"] and "--exclude" not in str(paper.findings())
+
+
+def test_the_alerts_know_how_old_the_files_of_a_failover_may_be() -> None:
+    paper = mirror(("1001", "1000"), ("entitled", "entitled"))
+    paper.load("primitive shop ocf:heartbeat:Dummy\ncolocation with inf: shop datas:Promoted")
+    paper.set("n1", "data-loss", "n2 900 12")
+    (shop,) = (each for each in picture_of(paper.cib, None, 1000).services if each.id == "shop")
+    assert (shop.loss, shop.loss_s) == ("Its files may lack the changes of the last 12 s on n2.", 900)
 
 
 def test_copies_that_wait_show_their_differences() -> None:
