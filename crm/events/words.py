@@ -209,7 +209,8 @@ def _devices_of_older_event(record: Record) -> str:
 def _fenced(record: Record) -> str:
     if devices := fenced_by(record):
         return f"{record['target']} was fenced by {devices} ({record['action']})"
-    return f"{record['target']} was fenced ({record['action']})" + _tail(record.get("text"))
+    because = f", because {record['reason']}" if record.get("reason") else ""
+    return f"{record['target']} was fenced ({record['action']})" + _tail(record.get("text")) + because
 
 
 def _fencing_given_up(record: Record) -> str:

@@ -20,6 +20,7 @@ from crm.cib.settings import Reader
 from crm.commands.cluster import ChangeTicket, UnblockQuorum
 from crm.commands.resources import Cleanup
 from crm.policy.explain import Explanation, explain
+from crm.policy.history.fencing import Silence
 from crm.policy.model import INFINITY, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.reasons.facts import constraint_element, depends_on_circumstances
 from crm.policy.reasons.hands_off import needs_connection
@@ -183,12 +184,12 @@ def answer(
 
 
 def _fenced(question: _Question, found: _Explained) -> Iterator[str]:
-    """Yield why the cluster has fenced members that are offline now. Their failures are no longer in the CIB."""
+    """Yield why living nodes were fenced, while they are offline. Their failures are no longer in the CIB."""
     history = (question.about.get("fencing") or {}).get("history") or ()
     last = {each["target"]: each for each in history if each["outcome"] == "done"}
     for node in found.state.nodes if found.node is None else (found.node,):
         entry = last.get(node.name)
-        if entry and not node.online and entry.get("alive") and not entry.get("asked"):
+        if entry and not node.online and entry.get("device") and entry["reason"] not in ("", *Silence):
             yield f"{node.name} was fenced at {_local(entry['ended'])}, because {entry['reason']}."
 
 

@@ -64,7 +64,7 @@ class FencingHost(Protocol):
     def ended(self, token: int, ok: bool, text: str, devices: str = "") -> None:
         """Report the result of a request by this node's controller."""
 
-    def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str) -> None:
+    def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str, reason: str) -> None:
         """Report the success of a request by another member, which may have been the target itself."""
 
     def record(self, name: str, fields: dict[str, Any], cause: str) -> object:
@@ -139,8 +139,10 @@ class NodeHost:
     def ended(self, token: int, ok: bool, text: str, devices: str = "") -> None:
         self._node.perform(self._node.controller.on_fenced(token, ok, text, now_ms(), epoch_s(), devices))
 
-    def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str) -> None:
-        self.record("fenced", {"target": target, "action": action, "text": f"{target} had asked for it itself"}, cause)
+    def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str, reason: str) -> None:
+        # The record of the request is in the log of the node that is off now.
+        text = f"{target} had asked for it itself"
+        self.record("fenced", {"target": target, "action": action, "text": text, "reason": reason}, cause)
         causes = (cause,) if cause else ()
         self._node.perform(self._node.controller.confirmed_off(target, action, "", incarnation, causes))
 

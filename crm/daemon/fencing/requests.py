@@ -412,7 +412,7 @@ class Fencing:
         if not ok:
             raise ApiError(errors.FAILED, text)
         # The requesting member may have been the target itself. Then only this node knows that it is off.
-        self._host.ended_for_peer(wish.target, wish.action, self._acted.get(wish.target), wish.cause)
+        self._host.ended_for_peer(wish.target, wish.action, self._acted.get(wish.target), wish.cause, wish.reason)
         return {"text": text, "devices": devices}
 
     async def _begin_knowing(self, token: int, wish: Wish) -> None:

@@ -70,6 +70,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     from crm.verbs import migrations
     from crm.verbs.status.headline import shown_notices, stopped_service
     from crm.verbs.status.read import of_state
+    from crm.verbs.status.verdict import absent, why_absent
 
     status = of_state(state, cib, about)
     online = sum(node.state not in ("offline", "UNCLEAN", "pending") for node in status.nodes)
@@ -85,6 +86,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     urgent = [each for each in notices if each.level is Level.ERROR or (down and each.text == down.cause)]
     others = [each for each in notices if each not in urgent]
     first = [line for notice in urgent for line in _notice(notice)]
+    fenced = {each.target for each in status.fencing if each.outcome == "done"}
     return [
         *first,
         *([""] if first else []),
@@ -92,6 +94,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         "",
         f"health: {status.verdict.summary}",
         " · ".join(parts),
+        *(f"  {why_absent(status, node)}." for node in absent(status) if node.name in fenced),
         *(line for notice in others for line in _notice(notice)),
         *(f"  {line}" for line in migrations.under_way(state.all_resources)),
         *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),

@@ -29,6 +29,6 @@ def test_the_reason_names_the_action_that_demands_the_fencing(on_fail, entries, 
 @pytest.mark.parametrize("off", [True, False])
 def test_why_tells_the_reason_while_the_node_is_off(off):
     cib = read([dummy("r"), DEVICE], [state(**OFFLINE) if off else state(), state()], options=FENCING).state.cib
-    fenced = {"target": "n1", "outcome": "done", "alive": True, "ended": NOW, "reason": "r failed there (stop: busy)"}
+    fenced = {"target": "n1", "outcome": "done", "device": "f", "ended": NOW, "reason": "r failed there (stop: busy)"}
     lines = answer(cib, NOW, "r", about={"fencing": {"history": [fenced]}}).lines()
     assert any("stop: busy" in line for line in lines) is off

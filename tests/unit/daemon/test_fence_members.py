@@ -75,7 +75,7 @@ class Host:
     def ended(self, token: int, ok: bool, text: str, devices: str = "") -> None:
         self.cluster.answers[self.node_id].append((token, ok, text))
 
-    def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str) -> None:
+    def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str, reason: str) -> None:
         pass
 
     def record(self, name: str, fields: dict[str, Any], cause: str) -> None:
