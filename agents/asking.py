@@ -1,4 +1,4 @@
-"""Asks a server once, by HTTP or with a command. The director and the health checks share this.
+"""Asks a server once, by HTTP, DNS or with a command. The director and the health checks share this.
 
 A monitor starts Python for each question, so this module defines no dataclasses, and loads HTTP only on demand.
 """
@@ -54,6 +54,14 @@ def wrong_status(answer: HTTPResponse, good: Sequence[tuple[int, int]] = ()) -> 
     """Return the problem, or "" if the status is in one of the ranges. Without ranges, all below 400 are good."""
     is_good = any(low <= answer.status <= high for low, high in good or ((0, 399),))
     return "" if is_good else f"it answered {answer.status} {answer.reason}"
+
+
+def dns_question(number: int, labels: Sequence[bytes], kind: int) -> bytes:
+    """Return a recursive query for a record of the class IN (RFC 1035 4.1)."""
+    import struct
+
+    name = b"".join(bytes((len(label),)) + label for label in labels) + b"\0"
+    return struct.pack("!6H", number, 0x0100, 1, 0, 0, 0) + name + struct.pack("!2H", kind, 1)
 
 
 def command(words: Sequence[str], timeout_s: float) -> tuple[int, str]:

@@ -13,6 +13,9 @@ UNIT_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,254}")
 """The characters of systemd.unit(5). They exclude the patterns and options of systemctl."""
 ENDLESS_S: Final = 3600
 """Time for a start or stop on which systemd sets no limit."""
+DNS_PORT: Final = 53
+DNS_CHECK: Final = "dns:"
+"""For this check, the step `ask` returns who answers DNS at `Order.ip`. Nodes that tell `Unit.udp` know it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +67,8 @@ class Unit:
     optional: Sequence[str] = ()
     """The environment files without which systemd starts it, too."""
     obstacles: Sequence[Obstacle] = ()
+    udp: Sequence[tuple[str, int]] | None = None
+    """Like `listens`, for UDP. None: unknown, as on a node before 0.5.0."""
 
     def __post_init__(self) -> None:
         complete(self)

@@ -1,4 +1,4 @@
-"""Lists the TCP sockets that listen on this machine. A trial bind could take a port from a service that starts."""
+"""Lists the sockets that listen on this machine. A trial bind could take a port from a service that starts."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ class Listener(NamedTuple):
         return found
 
 
-def listeners() -> list[Listener]:
-    lines = run("ss", "-Hltnp").splitlines()
+def listeners(*, udp: bool = False) -> list[Listener]:
+    lines = run("ss", "-Hlunp" if udp else "-Hltnp").splitlines()
     return [Listener(*place(line.split()[3]), tuple(re.findall(r"pid=(\d+)", line))) for line in lines]
 
 

@@ -13,6 +13,7 @@ import stat
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -242,9 +243,16 @@ def _folders(unit: Properties) -> list[str]:
     return sorted(each for each in paths if each.startswith("/"))
 
 
-def _listens(unit: Properties) -> Iterator[tuple[str, int]]:
-    yield from map(sockets.place, re.findall(r"^(\S+:\d+) \(Stream\)$", unit.get("Listen", ""), re.MULTILINE))
+def with_udp(unit: Unit) -> Unit:
+    """Add the UDP sockets. `inspect` leaves them out, because the regular checks do not need them."""
+    family = (unit.name, *unit.parts) if unit.running else ()
+    return replace(unit, udp=sorted({place for each in family for place in _listens(show(each), udp=True)}))
+
+
+def _listens(unit: Properties, *, udp: bool = False) -> Iterator[tuple[str, int]]:
+    kind = "Datagram" if udp else "Stream"
+    yield from map(sockets.place, re.findall(rf"^(\S+:\d+) \({kind}\)$", unit.get("Listen", ""), re.MULTILINE))
     group = unit.get("ControlGroup", "")
-    for each in sockets.listeners() if group else ():
+    for each in sockets.listeners(udp=udp) if group else ():
         if re.search(rf":{re.escape(group)}(/|\n)", "".join(each.read("cgroup"))):
             yield each.host, each.port

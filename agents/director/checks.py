@@ -6,7 +6,6 @@ import hashlib
 import os
 import re
 import socket
-import struct
 import subprocess
 from contextlib import suppress
 from dataclasses import dataclass
@@ -145,8 +144,7 @@ def dns_query(number: int, text: str) -> bytes:
         labels = [label.encode("idna") for label in name.strip("./").split(".")] if name.strip("./") else []
     except UnicodeError:
         raise Wrong(f"check_path: {name!r} is no name of a domain") from None
-    question = b"".join(bytes((len(label),)) + label for label in labels) + b"\0"
-    return struct.pack("!6H", number, 0x0100, 1, 0, 0, 0) + question + struct.pack("!2H", _DNS_TYPES[kind], 1)
+    return asking.dns_question(number, labels, _DNS_TYPES[kind])
 
 
 def _dns(check: Check, real: Real, port: int) -> str:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from agents.conditions.client import public_checks
 from agents.secrecy import covered
 from crm.cib.settings import Reader
-from crm.protect import nodes, obstacles
+from crm.protect import nodes, obstacles, ports
 from crm.protect.folders.resources import mirror_of
 from crm.protect.service import Service, allowed
 from crm.rehearsal.question import of_cluster
@@ -77,10 +77,17 @@ def _from_outside(target: Target, design: Design, hosts: Survey, home: str) -> R
     if not other:
         return Report((), remaining=(f"No other node is online, so nobody has asked {ip} from outside.",))
     checks = public_checks(ip, design.checks, listens)
+    tcp, udp = _by_tcp(target, ip, checks, hosts, home, other), ports.by_udp(target, ip, hosts, home, other)
+    remaining = (*tcp.remaining, *ports.untested_tcp(ip, listens, checks), *udp.remaining)
+    return Report((*tcp.done, *udp.done), (*tcp.failures, *udp.failures), remaining)
+
+
+def _by_tcp(target: Target, ip: str, checks: Sequence[str], hosts: Survey, home: str, other: str) -> Report:
+    listens = _listens(hosts, home)
     if not checks and not hosts.machines[other].address.owner:
         return Report((), (f"{other} does not find {ip} in its network.",))
     if not checks:
-        return Report((f"{other} finds {ip} in its network. The service has no TCP port, so it was not asked.",))
+        return Report((f"{other} finds {ip} in its network. The service has no TCP port, so it was not asked by TCP.",))
     failed = nodes.ask(target, other, checks)
     lines = tuple(f"{other} gets no good answer from {covered(check)}: {why}." for check, why in failed.items())
     if answered := [covered(check) for check in checks if check not in failed]:
