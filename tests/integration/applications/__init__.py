@@ -1,0 +1,1 @@
+"""Real applications under `crm protect`. docs/internals/testing.md describes the method."""

@@ -1,0 +1,221 @@
+"""Takes the applications of one lab through moves, power cuts and an upgrade, while their clients write.
+
+After each step, every application has to take new writes, and to have the earlier ones. Only a power cut excuses a
+loss, and only as far as the manual's table says.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+import recording
+from data_faults.clients import enter_network
+from hosting.hosts import Hosts
+from recording import Write
+
+from applications import nodes, page
+from applications.clients import Client
+from applications.page import Loss, When
+from applications.table import Application
+from crm.lab.layout import LabError
+
+LEAST_WRITES = 2
+"""An application serves if it has acknowledged so many new writes."""
+
+
+@dataclass
+class Record:
+    """What one client knows."""
+
+    application: Application
+    data: str
+    client: Client
+    writes: list[Write] = field(default_factory=list)
+    """The attempts of the current step."""
+    kept: list[Write] = field(default_factory=list)
+    """The writes that the application had after the last step."""
+    at_risk: tuple[float, float] = (0.0, 0.0)
+    """The writes that began in this period may be lost."""
+
+    def __str__(self) -> str:
+        return f"{self.application.name}, {self.data}"
+
+    @property
+    def loss(self) -> Loss:
+        return page.losses()[self.application.name, self.data]
+
+    def served(self, since: float) -> list[Write]:
+        return [each for each in recording.acknowledged(self.writes[:]) if each.began > since]
+
+
+class Driver:
+    def __init__(self, hosts: Hosts, applications: Sequence[Application]) -> None:
+        self._hosts, self._applications = hosts, applications
+        self._records = [
+            Record(each, data, kind(each.address)) for each in applications for data, kind in each.clients.items()
+        ]
+        self._active, self._spare = hosts.lab.nodes
+        self._steps = 0
+        self.report: list[str] = []
+
+    def protect(self) -> None:
+        for each in self._applications:
+            self._hosts.sh(self._active, each.commands)
+        with self._inside() as threads:
+            for record in self._records:
+                threads.submit(record.client.prepare).result()
+        self._await_spare()
+
+    def move(self) -> None:
+        with self._step("move"):
+            self._hosts.sh(self._active, f"crm --wait node standby {self._active}")
+            self._active, self._spare = self._spare, self._active
+        self._hosts.sh(self._active, f"crm --wait node online {self._spare}")
+        self._await_spare()
+
+    def cut_power(self, after_s: float) -> None:
+        """Cut the power of the active node when the clients have written for so long."""
+        began = time.time()
+        with self._step("cut"):
+            self._await_service(began + after_s)
+            safe = [self._safe_until(each, began) for each in self._records]
+            self._await_service(time.time())  # Right after a transfer, there would be nothing to lose.
+            self._hosts.ask("crash", node=self._active)
+            self._active, self._spare, cut = self._spare, self._active, time.time()
+            for record, until in zip(self._records, safe, strict=True):
+                record.at_risk = until, cut
+            self._await_service(cut, self._repair)
+        self._hosts.boot(self._spare)
+        self._await_spare()
+
+    def upgrade(self) -> None:
+        """The node on which the command is typed comes last, so the services end where they were."""
+        install = nodes.installation(self._applications, self._hosts.lab.shared)
+        update = page.commands("Upgrades", When.FIRST_NODE).replace("apt-get -y upgrade", f"{install} && sync -f /etc")
+        with self._step("upgrade"):
+            self._hosts.sh(self._spare, update)
+        self._await_spare()
+
+    def check_cron_jobs(self) -> None:
+        for mark in (each.cron_mark for each in self._applications if each.cron_mark):
+            self._hosts.everywhere(f"rm -f {mark}")
+            self._await_file(self._active, f"find {mark}")
+            self._hosts.sh(self._spare, f"systemctl is-active cron && test ! -e {mark}")
+
+    @contextmanager
+    def _step(self, name: str) -> Iterator[None]:
+        self._steps += 1
+        step, stop = f"{name}{self._steps}", threading.Event()
+
+        def write(record: Record) -> None:
+            name = f"{step}-{record.data.split()[-1]}"
+            for each in recording.record(record.client, name, stop, record.client.interval_s):
+                record.writes.append(each)
+
+        with self._inside() as threads:
+            writers = [threads.submit(write, each) for each in self._records]
+            try:
+                self._await_service(time.time())
+                yield
+                self._await_service(time.time())
+            finally:
+                stop.set()
+                for each in writers:
+                    each.result()
+            list(threads.map(lambda record: self._judge(record, step), self._records))
+
+    def _judge(self, record: Record, step: str) -> None:
+        new = recording.acknowledged(record.writes)
+        owed, (since, until) = record.kept + new, record.at_risk
+        lost: list[Write] = []
+
+        def problem() -> str:
+            try:
+                lost[:] = recording.lost(owed, record.client.stored([each.key for each in owed]))
+            except OSError as error:
+                return f"{record}: cannot be read after {step}: {error}"
+            wrong = [each.key for each in lost if not since < each.began < until]
+            return f"{record}: lost after {step}: {wrong}" if wrong else ""
+
+        self._await(problem)  # A mail can still be in the queue.
+        oldest = f", from the last {until - lost[0].began:.0f} s" if lost else ""
+        self._note(f"{step}: {record}: {len(lost)} of {len(new)} lost{oldest}")
+        record.kept, record.writes = [each for each in owed if each not in lost], []
+
+    def _safe_until(self, record: Record, began: float) -> float:
+        """Return the time up to which a client's writes have to survive a power cut."""
+        if record.loss is not Loss.NEWEST:
+            return began if record.loss is Loss.STORE else float("inf")
+        # The files of one transfer arrive in any order. A write from after its arrival proves that it has ended.
+        first = self._arrived(record, began)
+        self._arrived(record, time.time())
+        return first.ended
+
+    def _arrived(self, record: Record, since: float) -> Write:
+        """Wait until a new write is in the spare's files, and return it."""
+        self._await(lambda: "" if record.served(since) else f"{record}: not served")
+        write, folders = record.served(since)[-1], " ".join(record.application.folders)
+        self._await_file(self._spare, f"find {folders} -name {write.key}; grep -rlF {write.key} {folders}")
+        return write
+
+    def _repair(self, record: Record) -> None:
+        """Type the page's repair, if the application has failed on the surviving node."""
+        application = record.application
+        if record.loss is Loss.STORE and (repair := page.commands(application.name, When.REPAIR)):
+            failed = {(each["service"], each["node"]) for each in self._status()["failures"]}
+            if (application.service, self._active) in failed:
+                self._note(f"cut{self._steps}: {application.name} DID NOT START, and was repaired by hand")
+                self._hosts.sh(self._active, repair)
+
+    def _await_service(self, since: float, help_out: Callable[[Record], None] = lambda _: None) -> None:
+        def problem() -> str:
+            waiting = [each for each in self._records if len(each.served(since)) < LEAST_WRITES]
+            for each in waiting:
+                help_out(each)
+            return "\n".join(f"{each}: not served: {each.writes[-1:]}" for each in waiting)
+
+        self._await(problem)
+
+    def _await_spare(self) -> None:
+        """Wait until all copies follow. Then the units must run on the active node alone."""
+        expected = sum(bool(each.folders) + ("crm script run" in each.commands) for each in self._applications)
+
+        def problem() -> str:
+            copies = self._status()["standbys"]
+            good = [each for each in copies if (each["primary"], each["progress"]) == (self._active, "follows")]
+            return "" if len(good) == expected else f"not all copies follow {self._active}: {copies}"
+
+        self._await(problem)
+        self._hosts.wait_idle(self._active)
+        states = f"systemctl is-active {' '.join(unit for each in self._applications for unit in each.units)}"
+        assert set(self._hosts.sh(self._active, states, None).split()) == {"active"}
+        assert set(self._hosts.sh(self._spare, states, None).split()) <= {"inactive", "failed"}
+        self._hosts.sh(self._active, "crm cluster health", None)
+
+    def _await_file(self, node: str, search: str) -> None:
+        self._hosts.sh(node, f"timeout 300 sh -c 'until ({search}) 2>/dev/null | grep -q .; do sleep 0.5; done'")
+
+    def _await(self, problem: Callable[[], str]) -> None:
+        try:
+            self._hosts.wait(lambda: not problem(), "waiting")
+        except LabError:
+            self._hosts.sh(self._active, "journalctl -n 100; crm status", None)
+            raise AssertionError(problem()) from None
+
+    def _status(self) -> dict[str, Any]:
+        return json.loads(self._hosts.crm(self._active, "status", "--json", check=False).stdout)
+
+    def _inside(self) -> ThreadPoolExecutor:
+        return ThreadPoolExecutor(len(self._records), initializer=enter_network, initargs=(self._hosts.lab,))
+
+    def _note(self, line: str) -> None:
+        self.report.append(line)
+        sys.stdout.write(f"== {line}\n")

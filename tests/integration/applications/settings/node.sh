@@ -1,0 +1,31 @@
+# Prepares a node for the packages. The other scripts set one application up, as on a single server.
+
+# This shifts the ids of all later accounts.
+[ "$(hostname)" = n1 ] || { adduser --quiet --system --group shift-system; useradd --system shift-down; useradd shift-people; }
+useradd --create-home "$LOGIN"
+echo "$LOGIN:$PASSWORD" | chpasswd
+
+# No application starts before it has its settings, which turn its update checks off.
+printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d
+# The real ucf and the index of the man pages would take most of the installation's time.
+printf '#!/bin/bash\n[[ $* = *--purge* || -e ${@: -1} ]] || cp "${@: -2}"\n' > /usr/bin/ucf
+printf '#!/bin/sh\n' > /usr/bin/ucfr
+chmod +x /usr/sbin/policy-rc.d /usr/bin/ucf /usr/bin/ucfr
+rm -f /var/lib/man-db/auto-update
+debconf-set-selections <<END
+postfix postfix/main_mailer_type select Internet Site
+postfix postfix/mailname string $DOMAIN
+slapd slapd/domain string $DOMAIN
+slapd slapd/password1 password $PASSWORD
+slapd slapd/password2 password $PASSWORD
+END
+
+# `crm cluster update` uses ssh.
+install -D -m 600 -t /etc/lab "$VIGIL_LAB_SHARED"/key{,.pub}
+printf '%s\n' 'AuthorizedKeysFile /etc/lab/key.pub' 'HostKey /etc/lab/key' 'UsePAM no' \
+    "SetEnv HOME=/etc/lab PATH=$PATH VIGIL_RUN_DIR=$VIGIL_RUN_DIR VIGIL_CONFIG=$VIGIL_CONFIG" > /etc/ssh/sshd_config.d/lab.conf
+printf '%s\n' 'IdentityFile /etc/lab/key' 'IdentitiesOnly yes' 'StrictHostKeyChecking no' 'UserKnownHostsFile /dev/null' \
+    'LogLevel ERROR' > /etc/ssh/ssh_config.d/lab.conf
+usermod --password '*' root
+systemctl add-wants lab.target ssh.service
+systemctl start ssh

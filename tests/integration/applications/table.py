@@ -1,0 +1,67 @@
+"""The applications. Each also has a section in the manual's page, and a script in `settings/`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from applications import clients, page
+
+
+@dataclass(frozen=True)
+class Application:
+    name: str
+    """Its heading on the page."""
+    packages: str
+    user: str
+    """An account that has different ids on the nodes. Empty if Debian fixes the id."""
+    clients: Mapping[str, type[clients.Client]]
+    """By the kind of data in the page's table."""
+    conda: str = ""
+    """A package of conda-forge that has one program of the same name."""
+    cron_mark: str = ""
+    """A file that its cron job creates."""
+
+    @property
+    def commands(self) -> str:
+        return page.commands(self.name, page.When.FIRST_NODE)
+
+    @property
+    def units(self) -> list[str]:
+        return re.findall(r"crm protect (.+?) --", self.commands)[0].split()
+
+    @property
+    def service(self) -> str:
+        return self.units[0]
+
+    @property
+    def address(self) -> str:
+        return re.findall(r"--ip (\S+)", self.commands)[0]
+
+    @property
+    def folders(self) -> list[str]:
+        return re.findall(r"--folder (\S+)", self.commands)
+
+
+_ROWS = (
+    Application("dnsmasq", "dnsmasq", "dnsmasq", {"leases": clients.Leases}),
+    Application("Gitea", "", "git", {"issues": clients.Issues, "pushes": clients.Pushes}, conda="gitea"),
+    Application("Mosquitto", "mosquitto", "mosquitto", {"retained messages": clients.Retained}),
+    Application("OpenLDAP", "slapd", "openldap", {"entries": clients.Entries}),
+    Application("Postfix and Dovecot", "postfix dovecot-core dovecot-imapd", "postfix", {"mails": clients.Mails}),
+    Application("PowerDNS", "pdns-server pdns-backend-sqlite3 sqlite3", "pdns", {"records": clients.Records}),
+    Application("RabbitMQ", "rabbitmq-server", "rabbitmq", {"durable messages": clients.Queue}),
+    Application("Samba", "samba", clients.USER, {"closed files": clients.Share}),
+    Application("Unbound", "unbound", "unbound", {"local names": clients.Names}),
+    Application(
+        "WordPress",
+        "wordpress libapache2-mod-php php-mysql php-xml cron",
+        "",
+        {"posts": clients.Posts, "uploads": clients.Uploads},
+        cron_mark="/run/lock/wp-cron",
+    ),
+)
+APPLICATIONS = {each.name.split()[0].lower(): each for each in _ROWS}
+LABS = ("powerdns,openldap,postfix,mosquitto", "dnsmasq,samba,gitea", "unbound,rabbitmq,wordpress")
+"""These applications share their nodes and power cuts, which saves time. Only one of each lab can have port 53."""
