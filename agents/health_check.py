@@ -39,17 +39,22 @@ def port_of(url: SplitResult) -> int:
     return _PORTS[url.scheme] if url.port is None else url.port
 
 
-def problem(check: str, timeout_s: float = TIMEOUT_S) -> str:
-    """Run a check once. Return why it fails, or ""."""
+def problem(check: str, timeout_s: float = TIMEOUT_S, *, address: str = "") -> str:
+    """Run a check once. Return why it fails, or "".
+
+    With an `address`, a URL is asked there. The header Host stays that of the URL.
+    """
     url = url_of(check)
     try:
-        return asking.command(("/bin/sh", "-c", check, "sh"), timeout_s)[1] if url is None else _ask(url, timeout_s)
+        if url is None:
+            return asking.command(("/bin/sh", "-c", check, "sh"), timeout_s)[1]
+        return _ask(url, timeout_s, address)
     except asking.FAILURES as error:
         return asking.problem_of(error, timeout_s)
 
 
-def _ask(url: SplitResult, timeout_s: float) -> str:
-    server = url.hostname or "", port_of(url)
+def _ask(url: SplitResult, timeout_s: float, address: str) -> str:
+    server = address or url.hostname or "", port_of(url)
     if url.scheme == "tcp":
         socket.create_connection(server, timeout_s).close()
         return ""

@@ -118,7 +118,7 @@ def _not_loaded(name: str, state: str | None) -> Obstacle:
     if state == "not-found":
         return Obstacle(Unmet.SOFTWARE_MISSING, f"{name} is not installed")
     if state == "masked":
-        return Obstacle(Unmet.UNIT_UNUSABLE, f"{name} is masked", "see", f"systemctl unmask {name}")
+        return Obstacle(Unmet.UNIT_UNUSABLE, f"{name} is masked", "see", f"systemctl unmask {name}", item="masked")
     return Obstacle(Unmet.UNIT_UNUSABLE, f"{name} has an error", "see", f"systemctl status {name}")
 
 
@@ -126,11 +126,13 @@ def obstacles(name: str, unit: Properties) -> Iterator[Obstacle]:
     """Yield what keeps a loaded unit from being a resource here."""
     if unit.get("Type") == "oneshot" and unit.get("RemainAfterExit") != "yes":
         remedy = "protect its timer, or set RemainAfterExit=yes and give a --check"
-        yield Obstacle(Unmet.UNIT_UNUSABLE, f"{name} ends after its work (Type=oneshot)", remedy)
+        yield Obstacle(Unmet.UNIT_UNUSABLE, f"{name} ends after its work (Type=oneshot)", remedy, item="Type")
     if unit.get("Transient") == "yes":
-        yield Obstacle(Unmet.UNIT_UNUSABLE, f"{name} is transient, so it is gone after a stop", "write a unit file")
+        cause = f"{name} is transient, so it is gone after a stop"
+        yield Obstacle(Unmet.UNIT_UNUSABLE, cause, "write a unit file", item="Transient")
     if unit.get("RefuseManualStart") == "yes":
-        yield Obstacle(Unmet.UNIT_UNUSABLE, f"{name} has RefuseManualStart=yes, so the cluster cannot start it")
+        cause = f"{name} has RefuseManualStart=yes, so the cluster cannot start it"
+        yield Obstacle(Unmet.UNIT_UNUSABLE, cause, item="RefuseManualStart")
     if unit.get("SubState") == "auto-restart":
         cause = f"{name} has failed, and systemd is restarting it"
         yield Obstacle(Unmet.NOT_NOW, cause, "repair or stop it", f"systemctl status {unit['Id']}")
@@ -142,7 +144,7 @@ def _missing(name: str, unit: Properties) -> Iterator[Obstacle]:
         yield from _missing_accounts(name, unit)
     for other in unit.get("Requires", "").split():
         if other.endswith((".service", ".socket")) and show(other).get("LoadState") != "loaded":
-            yield Obstacle(Unmet.SOFTWARE_MISSING, f"{name} requires {other}, which is missing or masked")
+            yield Obstacle(Unmet.SOFTWARE_MISSING, f"{name} requires {other}, which is missing or masked", item=other)
     # With these settings, the unit sees other files than this process.
     if not any(map(unit.get, ("RootDirectory", "RootImage", "BindPaths", "BindReadOnlyPaths"))):
         yield from _missing_paths(name, unit)
@@ -155,7 +157,8 @@ def _missing_accounts(name: str, unit: Properties) -> Iterator[Obstacle]:
             try:
                 find(account)
             except KeyError:
-                yield Obstacle(Unmet.ACCOUNT_MISSING, f"{name} needs the {kind} {account}, which does not exist")
+                cause = f"{name} needs the {kind} {account}, which does not exist"
+                yield Obstacle(Unmet.ACCOUNT_MISSING, cause, item=f"{kind}:{account}")
 
 
 def _missing_paths(name: str, unit: Properties) -> Iterator[Obstacle]:

@@ -36,6 +36,16 @@ def test_the_answer_of_a_web_server_is_judged(answer, expected):
         assert found.result() == expected
 
 
+def test_a_url_keeps_its_host_name_at_another_address():
+    with socket.create_server(("127.0.0.2", 0)) as server, ThreadPoolExecutor() as pool:
+        server.settimeout(60)
+        found = pool.submit(problem, f"http://localhost:{server.getsockname()[1]}/", 60, address="127.0.0.2")
+        with server.accept()[0] as client:
+            assert b"Host: localhost:" in client.recv(4096)
+            client.sendall(b"HTTP/1.0 200 OK\r\n\r\n")
+        assert found.result() == ""
+
+
 @pytest.mark.parametrize(
     ("check", "expected"), [("echo fine; exit $#", ""), ("exit 3", "exit code 3"), ("echo a; echo b; false", "b")]
 )
