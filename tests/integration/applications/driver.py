@@ -167,13 +167,21 @@ class Driver:
         return write
 
     def _repair(self, record: Record) -> None:
-        """Type the page's repair, if the application has failed on the surviving node."""
-        application = record.application
-        if record.loss is Loss.STORE and (repair := page.commands(application.name, When.REPAIR)):
-            failed = {(each["service"], each["node"]) for each in self._status()["failures"]}
-            if (application.service, self._active) in failed:
-                self._note(f"cut{self._steps}: {application.name} DID NOT START, and was repaired by hand")
-                self._hosts.sh(self._active, repair)
+        """Do what the page tells a person, if a store keeps its application down."""
+        if record.loss is not Loss.STORE:
+            return
+        name, service, status = record.application.name, record.application.service, self._status()
+        if any(
+            (each["subject"], each["condition"]) == (f"{service}-folders", "no-source") for each in status["findings"]
+        ):
+            if self._spare in self._hosts.fenced_since(record.at_risk[0]) and not status["activity"]:
+                self._note(f"cut{self._steps}: {name} WAITED with an old store, which was chosen by hand")
+                self._hosts.sh(self._active, f"crm --force protect {service} --source {self._active}", None)
+        elif (repair := page.commands(name, When.REPAIR)) and any(
+            (each["service"], each["node"]) == (service, self._active) for each in status["failures"]
+        ):
+            self._note(f"cut{self._steps}: {name} DID NOT START, and was repaired by hand")
+            self._hosts.sh(self._active, repair)
 
     def _await_service(self, since: float, help_out: Callable[[Record], None] = lambda _: None) -> None:
         def problem() -> str:
@@ -198,7 +206,9 @@ class Driver:
         states = f"systemctl is-active {' '.join(unit for each in self._applications for unit in each.units)}"
         assert set(self._hosts.sh(self._active, states, None).split()) == {"active"}
         assert set(self._hosts.sh(self._spare, states, None).split()) <= {"inactive", "failed"}
-        self._hosts.sh(self._active, "crm cluster health", None)
+        for each in self._status()["findings"]:
+            if (line := f"finding: {each['code']} {each['subject']} {each['item']}") not in self.report:
+                self._note(line)
 
     def _await_file(self, node: str, search: str) -> None:
         self._hosts.sh(node, f"timeout 300 sh -c 'until ({search}) 2>/dev/null | grep -q .; do sleep 0.5; done'")
