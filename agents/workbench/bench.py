@@ -16,8 +16,10 @@ import asyncio
 import contextlib
 import ctypes
 import os
+import shutil
 import signal
 import subprocess
+import tempfile
 import threading
 import time
 from collections.abc import Iterator, Mapping
@@ -29,6 +31,7 @@ from agents.ledger import Ledger
 from agents.paths import AgentPaths
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult
+from agents.workbench import isolation
 
 _PR_SET_CHILD_SUBREAPER: Final = 36
 COMMANDS: Final = Path(__file__).resolve().parent / "commands" / "cluster"
@@ -40,6 +43,21 @@ SAMPLE_S: Final = 0.1
 USUAL_TIMEOUT_MS: Final = 20_000
 """Default timeout for an action without a timeout in the meta-data."""
 SETTLE_S: Final = 1.5
+BRIEF_S: Final = 0.3
+"""Time that a process gets to disappear when it has done its last work."""
+MONITOR_MS: Final = 10_000
+MAX_STATE_BYTES: Final = 65_536
+INSTANCE: Final = "workbench"
+AS_CLONE: Final = {
+    **dict.fromkeys(("master_max", "promoted_max", "clone_max"), "1"),
+    **dict.fromkeys(("master_node_max", "promoted_node_max", "clone_node_max"), "1"),
+    "notify": "true",
+}
+"""Meta-attributes of a promotable clone."""
+HEALTHY: Final = frozenset((OcfCode.OK, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED))
+ACTIVE: Final = HEALTHY | {OcfCode.FAILED_PROMOTED}
+HARD_ERRORS: Final = frozenset(range(OcfCode.INVALID_PARAM, OcfCode.NOT_RUNNING))
+"""Exit codes after which the cluster does not try this node again."""
 IDLE_SHARE: Final = 0.05
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 
@@ -72,11 +90,18 @@ class Bench:
     """True if the last run was ended because it did nothing."""
     polled: bool = False
     """True if the last run has started new processes in the second half of its time."""
+    isolated: bool = False
+    """True if this process has entered the namespaces of `isolation`."""
+    source: str = ""
+    """The text of the agent."""
+    _steady: bool = False
+    """True if a start has been seen to leave no short-lived process."""
 
     def __post_init__(self) -> None:
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         self._strangers = _descendants()
         tools, self.rsctmp = self.folder / "bin", self.folder / "rsctmp"
+        self._transient = self.folder / "attributes" / "transient"
         for each in (tools, self.rsctmp, self.folder / "attributes"):
             each.mkdir(parents=True, exist_ok=True)
         for name in LINKS:
@@ -106,28 +131,33 @@ class Bench:
         timeout_ms: int = 0,
         kill_after_s: float = 0.0,
         level: str = "",
+        variables: Mapping[str, str] | None = None,
     ) -> OperationResult:
         """Run one action.
 
         `kill_after_s`: kill its processes after this time, as the kernel does without free memory.
         """
-        environment = {"VIGIL_WORKBENCH": str(self.folder)}
+        environment = {"VIGIL_WORKBENCH": str(self.folder), **(variables or {})}
         timeout_ms = timeout_ms or self.timeouts_ms.get(action, USUAL_TIMEOUT_MS)
         if level:
             environment["OCF_CHECK_LEVEL"] = level
         known = {f"CRM_meta_{name}": value for name, value in {**self.meta, **(meta or {})}.items()}
         node = os.uname().nodename
         operation = Operation(
-            *(self.agent, action, "workbench", self.parameters, known, timeout_ms, interval_ms, environment, node)
+            *(self.agent, action, INSTANCE, self.parameters, known, timeout_ms, interval_ms, environment, node)
         )
         self.hung = False
         running = asyncio.ensure_future(self._runner.run(operation))
-        if kill_after_s:
-            await asyncio.wait((running,), timeout=kill_after_s)
-            if not running.done():
-                self.end_all()  # Everything that the action started is ended with it.
-            return await running
-        return await self._watch(running, self.processes(), self.patience_s)
+        try:
+            if kill_after_s:
+                await asyncio.wait((running,), timeout=kill_after_s)
+                if not running.done():
+                    self.end_all()  # Everything that the action started is ended with it.
+                return await running
+            return await self._watch(running, self.processes(), self.patience_s)
+        finally:
+            if running.cancel():  # The user has cancelled the test. The last stop must not run beside this action.
+                await asyncio.wait((running,))
 
     async def _watch(
         self, running: asyncio.Future[OperationResult], before: frozenset[int], patience_s: float
@@ -170,9 +200,16 @@ class Bench:
                     os.waitpid(pid, os.WNOHANG)
         return frozenset(found)
 
-    def settled(self) -> frozenset[int]:
-        """Return the processes that keep running. Helpers in the background get `SETTLE_S` seconds to finish."""
-        deadline, found = time.monotonic() + SETTLE_S, self.processes()
+    def service(self) -> frozenset[int]:
+        """Return the processes of the service that has just been started."""
+        before = self.leaders(self.processes())
+        found = self.settled(BRIEF_S if self._steady else None)
+        self._steady = bool(before) and before <= found
+        return found - self.helpers()
+
+    def settled(self, wait_s: float | None = None) -> frozenset[int]:
+        """Return the processes that keep running. Helpers in the background get `wait_s` or `SETTLE_S` to finish."""
+        deadline, found = time.monotonic() + (wait_s or SETTLE_S), self.processes()
         while found and time.monotonic() < deadline:
             time.sleep(SAMPLE_S / 5)
             found &= self.processes()
@@ -224,9 +261,16 @@ class Bench:
                 os.kill(pid, signal.SIGSTOP)
 
     @contextlib.contextmanager
-    def bystander(self) -> Iterator[subprocess.Popen[bytes]]:
-        """Provide a process that has nothing to do with the service. It is reaped as soon as it ends."""
-        with subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True) as process:
+    def bystander(self, name: str = "bystander", title: str = "bystander") -> Iterator[subprocess.Popen[bytes]]:
+        """Provide a process that has nothing to do with the service. It is reaped as soon as it ends.
+
+        It is an idle shell, which `ps` shows with this name and with `title` as its command line.
+        """
+        link = Path(tempfile.mkdtemp(dir=self.folder)) / name.replace("/", "_")
+        link.symlink_to("/bin/sh")
+        with subprocess.Popen(
+            [title], executable=link, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, start_new_session=True
+        ) as process:
             strangers, self._strangers = self._strangers, self._strangers | {process.pid}
             reaper = threading.Thread(target=process.wait)  # `kill -0` of an agent would still find a zombie
             reaper.start()
@@ -250,6 +294,34 @@ class Bench:
         self.end_all()
         for name in self.files():
             (self.rsctmp / name).unlink(missing_ok=True)
+
+    @contextlib.contextmanager
+    def read_only(self) -> Iterator[bool]:
+        """Let actions write only to the folders of the test. Yield whether this machine can do that."""
+        with contextlib.ExitStack() as stack:
+            protected = False
+            if self.isolated:
+                with contextlib.suppress(OSError):
+                    stack.enter_context(isolation.read_only(self.folder))
+                    protected = True
+            yield protected
+
+    def copy_state(self) -> None:
+        """Copy the state files of this machine's agents into the folder of the test."""
+        for folder, _, names in os.walk(self.paths.rsctmp):
+            for path in (Path(folder, name) for name in names):
+                with contextlib.suppress(OSError):
+                    if path.is_file() and path.stat().st_size <= MAX_STATE_BYTES:
+                        copy = self.rsctmp / path.relative_to(self.paths.rsctmp)
+                        copy.parent.mkdir(parents=True, exist_ok=True)
+                        shutil.copyfile(path, copy)
+
+    def has_score(self) -> bool:
+        return any(self._transient.parent.rglob("master-*"))
+
+    def forget_attributes(self) -> None:
+        """Remove the transient node attributes, as a restart of the cluster does."""
+        shutil.rmtree(self._transient, ignore_errors=True)
 
     def files(self) -> frozenset[str]:
         """Return the files in the folder for the agents' state."""

@@ -36,9 +36,10 @@ _BASHISMS: Final = (
     (re.compile(r"^\s*\w+=\("), "arrays"),
 )
 """Patterns for syntax that bash has and sh does not."""
+KILLS_BY_NAME: Final = re.compile(r"\b(?:killall|pkill)\b|\bkill\b.*\b(?:pidof|pgrep)\b|\bxargs\b.*\bkill\b")
 _RISKS: Final = (
     (
-        re.compile(r"\b(?:killall|pkill)\b"),
+        KILLS_BY_NAME,
         "it ends processes by name, those of other resources too",
         "keep the pid, and end that",
     ),
@@ -70,6 +71,11 @@ def look(path: Path) -> list[Finding]:
     if not any(finding.rule == "text" for finding in found):
         found += _text(path, data)
     return found or [Finding("file", "the file is in order", Verdict.HOLDS)]
+
+
+def uses(text: str, pattern: re.Pattern[str]) -> bool:
+    """Return whether the code of an agent has a pattern."""
+    return any(pattern.search(line) for _, line in _code(text))
 
 
 def _file(path: Path, data: bytes) -> Iterator[Finding]:

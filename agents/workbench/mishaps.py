@@ -6,6 +6,9 @@ that takes silence for absence, a stop that believes such a monitor, and a stop 
 A stale pid file is made by killing the service. Its id is then replaced by that of a bystander, as the kernel may use
 an id again. Only files are changed that this start has written, and that begin with the id of one of its processes.
 
+A second instance would need parameters that only the author knows. So a bystander gets the name and the command line
+of the service, with other values of the parameters.
+
 Each test begins and ends with a stopped service.
 """
 
@@ -13,28 +16,32 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
+import shutil
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from agents.types import ExecStatus, OcfCode, OperationResult
-from agents.workbench.bench import Bench
+from agents.workbench import isolation, slow_end, wrong_parameters
+from agents.workbench.bench import BRIEF_S, HEALTHY, INSTANCE, Bench
+from agents.workbench.consequences import FENCED
+from agents.workbench.isolation import RUN
 from agents.workbench.report import Finding, Verdict
-from agents.workbench.wording import answer_of, one_of, skipped
+from agents.workbench.wording import answer_of, not_tried, skipped
 
 FROZEN_MONITOR_MS: Final = 5000
 """Time for which a monitor may wait for a frozen service. One that takes longer has not called it stopped."""
-RUN: Final = Path("/run")
 MAX_PID_FILE_BYTES: Final = 512
 MAX_ENTRIES: Final = 2000
 """Number of entries of one folder among which pid files are sought."""
 CLOCK_SLACK_S: Final = 1.0
 """The times of files come from a coarser clock than `time.time`."""
-NO_FILE: Final = "/nonexistent/file"
-HARMLESS_PROBES: Final = (OcfCode.NOT_RUNNING, OcfCode.NOT_INSTALLED, OcfCode.INVALID_PARAM)
-"""Answers after which the cluster starts the service on other nodes."""
+TMPFILES: Final = (Path("/etc/tmpfiles.d"), Path("/usr/lib/tmpfiles.d"), Path("/usr/local/lib/tmpfiles.d"))
+"""Folders with the lists of what a boot creates (tmpfiles.d(5))."""
+_IN_RUN: Final = re.compile(r"(?:/run|HA_VARRUN\}?)/(\w[\w.-]*)")
 _NO_PROCESS: Final = "it leaves no process"
 
 
@@ -47,16 +54,16 @@ class Mishaps:
     end_service: Callable[[], Awaitable[OperationResult]]
 
     async def run(self) -> AsyncIterator[Finding]:
-        for test in (self._frozen, self._stale, self._without_files):
-            began = time.monotonic()
+        for test in (self._frozen, self._slow, self._stale, self._namesake, self._empty_run):
             async for finding in test():
-                yield replace(finding, took_s=time.monotonic() - began)
-                began = time.monotonic()
+                yield finding
+        async for finding in wrong_parameters.missing_files(self.bench, self.values):
+            yield finding
 
     async def _service(self) -> frozenset[int]:
         """Start the service, and return its processes. If it has none, stop it again."""
         await self.bench.run("start")
-        found = self.bench.settled() - self.bench.helpers()
+        found = self.bench.service()
         if not found:
             await self.bench.run("stop")
         return found
@@ -92,12 +99,41 @@ class Mishaps:
         verdict, seen = Verdict.HOLDS, answer_of(result)
         mend = "wait until all processes are gone, whatever monitor says; send SIGKILL after most of the timeout"
         if not result.ok:
-            verdict, mend = Verdict.WARNING, f"{mend}. A stop that fails gets the node fenced"
+            verdict = Verdict.WARNING
         elif left:
             # Many agents kill only the main process, and rely on its workers to end with it.
             verdict = Verdict.BROKEN if left & leaders else Verdict.WARNING
             seen = f"{seen}, and there is still {bench.names(left)}"
-        yield Finding("stop-frozen", title, verdict, f"{did}, then stop", "0, and no process", seen, mend)
+        yield Finding(
+            "stop-frozen",
+            title,
+            verdict,
+            f"{did}, then stop",
+            "0, and no process",
+            seen,
+            mend,
+            effect="" if result.ok else FENCED,
+        )
+        await self._clean_up()
+
+    async def _slow(self) -> AsyncIterator[Finding]:
+        bench, title = self.bench, "stop waits for a service that ends slowly"
+        leaders = bench.leaders(await self._service())
+        if not leaders:
+            yield skipped("stop-waits", title, _NO_PROCESS)
+            return
+        with slow_end.delayed_signals(leaders):
+            result = await bench.run("stop")
+            left = leaders & bench.settled(BRIEF_S)
+            verdict = Verdict.WARNING if left or not result.ok else Verdict.HOLDS
+            if result.ok and any(map(slow_end.is_held, left)):
+                verdict = Verdict.BROKEN
+            seen = answer_of(result) + (f", and there is still {bench.names(left)}" if left else "")
+        yield Finding(
+            *("stop-waits", title, verdict, f"start, then stop while signals take {slow_end.DELAY_S:g} s"),
+            *("0, and no process", seen, "after the signal, wait in a loop until the process is gone"),
+            effect="" if result.ok else FENCED,
+        )
         await self._clean_up()
 
     # --- a pid file without its process
@@ -185,30 +221,96 @@ class Mishaps:
         for folder in {RUN, *_entries(RUN), *given, *(path.parent for path in given)}:
             yield from (path for path in _entries(folder) if "pid" in path.name)
 
-    # --- a node that lacks a file
+    # --- another instance of the same program
 
-    async def _without_files(self) -> AsyncIterator[Finding]:
-        """Probe as on a spare node, where a file on shared storage is not there."""
-        for name, value in self.values.items():
-            if not _is_data(value):
-                continue
-            probe = await self.bench.with_parameters({**self.bench.parameters, name: NO_FILE}).run("monitor")
-            harmless = probe.status is ExecStatus.DONE and probe.rc in HARMLESS_PROBES
-            yield Finding(
-                f"probe-without-{name}",
-                f"a probe without its file ({name}) finds it stopped",
-                Verdict.HOLDS if harmless else Verdict.WARNING,
-                f"monitor with {name}={NO_FILE}, while it is stopped",
-                one_of((OcfCode.NOT_RUNNING, OcfCode.NOT_INSTALLED)),
-                answer_of(probe),
-                "check the file in start, not in a probe: a spare node may lack it, and 6 stops the service everywhere",
-            )
+    async def _namesake(self) -> AsyncIterator[Finding]:
+        bench, title = self.bench, "it leaves another instance of its program alone"
+        victims = await self._service()
+        if not victims:
+            yield skipped("namesake", title, _NO_PROCESS)
+            return
+        with contextlib.ExitStack() as stack:
+            others = [stack.enter_context(bench.bystander(*each)) for each in set(self._other_instance(victims))]
+            await bench.run("stop")
+            bench.end_all()
+            probe = await bench.run("monitor")
+            killed = any(each.returncode is not None for each in others)
+        mistaken = probe.rc in HEALTHY and (await bench.run("monitor")).rc not in HEALTHY
+        seen = "stop has ended the other process" if killed else "monitor takes it for the service" if mistaken else ""
+        yield Finding(
+            *("namesake", title, Verdict.WARNING if seen else Verdict.HOLDS),
+            *("start, run another process with the same name; then stop, monitor", "it lives, and monitor answers 7"),
+            *(seen, "keep the process id in a file of this resource, instead of using killall, pkill or pgrep"),
+        )
+        await self._clean_up()
+
+    def _other_instance(self, pids: frozenset[int]) -> Iterator[tuple[str, str]]:
+        """Yield the names and command lines that these processes would have with other parameters."""
+        own = [re.escape(value) for value in (*self.values.values(), INSTANCE) if value and not shutil.which(value)]
+        programs = set(filter(shutil.which, self.values.values()))
+        pattern = re.compile(rf"(?<![^\W_])(?:{'|'.join(own)})(?![^\W_])")
+        for pid in pids:
+            with contextlib.suppress(OSError):
+                words = (
+                    each if each in programs else pattern.sub("other", each) for each in self.bench.command_line(pid)
+                )
+                yield os.fsdecode(Path(f"/proc/{pid}/comm").read_bytes()).strip(), " ".join(words).strip()
+
+    # --- a node that has just booted
+
+    async def _empty_run(self) -> AsyncIterator[Finding]:
+        bench, rule, title = self.bench, "empty-run", "it makes its folders in /run"
+        folders = await self._run_folders()
+        if not folders:
+            yield skipped(rule, title, "it writes to no folder there that a boot removes")
+            return
+        if not bench.isolated:
+            yield not_tried(rule, title, "without isolation, the folders cannot be hidden")
+            return
+        with isolation.run_without(folders):
+            for action, code in (("monitor", OcfCode.NOT_RUNNING), ("start", OcfCode.OK), ("monitor", OcfCode.OK)):
+                if (result := await bench.run(action)).rc != code:
+                    break
+            await self.end_service()
+            bench.end_all()
+        yield Finding(
+            *(rule, title, Verdict.HOLDS if result.rc == code else Verdict.WARNING),
+            f"monitor, start, monitor without {', '.join(sorted(map(str, folders)))}, as after a boot",
+            *("7, 0, 0", f"{action}: {answer_of(result)}", "let start make the folder, with its owner: install -d"),
+        )
+
+    async def _run_folders(self) -> set[Path]:
+        """Start and stop the service. Return the folders in /run that it names and writes to, and that a boot loses."""
+        before, began_s = {path: _changes(path) for path in _entries(RUN)}, time.time()
+        await self.bench.run("start")
+        pids = self.bench.service()
+        words = [self.bench.source, *self.values.values(), *map(str, self._pid_files(pids, began_s))]
+        words += [word for pid in pids for word in self.bench.command_line(pid)]
+        named = _named_in_run(" ".join(words)) & before.keys()
+        written = {path for path in named if path.is_dir() and _changes(path) != before[path]}
+        await self.bench.run("stop")
+        return written - _made_at_boot() - {self.bench.paths.rsctmp, *self.bench.folder.parents}
 
 
-def _is_data(value: str) -> bool:
-    """Return whether a parameter names a file or folder that exists, and no program."""
-    exists = value.startswith("/") and os.path.exists(value)  # noqa: PTH110 - it raises no error for any text
-    return exists and (Path(value).is_dir() or not os.access(value, os.X_OK))
+def _named_in_run(text: str) -> set[Path]:
+    return {RUN / name for name in _IN_RUN.findall(text)}
+
+
+def _made_at_boot() -> set[Path]:
+    found = set()
+    for file in (file for folder in TMPFILES for file in _entries(folder)):
+        with contextlib.suppress(OSError):
+            found |= _named_in_run(file.read_text(encoding="utf-8", errors="replace"))
+    return found
+
+
+def _changes(folder: Path) -> dict[Path, int]:
+    """Return when a folder and its entries were last written."""
+    found = {}
+    for path in (folder, *_entries(folder)):
+        with contextlib.suppress(OSError):
+            found[path] = path.lstat().st_mtime_ns
+    return found
 
 
 def _entries(folder: Path) -> list[Path]:

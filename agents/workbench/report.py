@@ -20,7 +20,8 @@ class Verdict(StrEnum):
 class Finding:
     """Result of one rule. `did`: what was tried.
 
-    `expected` and `seen` are in the agent's terms. `mend`: how the author can fix it.
+    `expected` and `seen` are in the agent's terms. `mend`: how the author can fix it. `effect`: what the mistake
+    would do in a cluster. `counts_as`: the weight of a skipped rule; it holds only if it does not apply to the agent.
     """
 
     rule: str
@@ -31,6 +32,12 @@ class Finding:
     seen: str = ""
     mend: str = ""
     took_s: float = 0.0
+    effect: str = ""
+    counts_as: Verdict | None = None
+
+    def fails(self, *, strict: bool = False) -> bool:
+        weight = self.counts_as or self.verdict
+        return weight is Verdict.BROKEN or (strict and weight is Verdict.WARNING)
 
 
 _SIGNS = {Verdict.HOLDS: "✓", Verdict.BROKEN: "✗", Verdict.WARNING: "!", Verdict.SKIPPED: "-"}
@@ -43,7 +50,13 @@ def line(finding: Finding) -> str:
         return head
     if finding.verdict is Verdict.SKIPPED:
         return f"{head}: {finding.seen}"
-    parts = (("tried", finding.did), ("expected", finding.expected), ("seen", finding.seen), ("mend", finding.mend))
+    parts = (
+        ("tried", finding.did),
+        ("expected", finding.expected),
+        ("seen", finding.seen),
+        ("effect", finding.effect),
+        ("mend", finding.mend),
+    )
     return "\n".join((head, *(f"    {name:<9} {text}" for name, text in parts if text)))
 
 
@@ -52,6 +65,8 @@ def summary(agent: str, findings: Sequence[Finding]) -> str:
     counts = {verdict: sum(finding.verdict is verdict for finding in findings) for verdict in Verdict}
     words = [f"{counts[Verdict.HOLDS]} rules hold"]
     words += [f"{counts[verdict]} {name}" for verdict, name in _COUNTED.items() if counts[verdict]]
+    if any(finding.counts_as is Verdict.BROKEN for finding in findings):
+        words.append("so the agent has not passed")
     return f"{agent}: {', '.join(words)} ({sum(finding.took_s for finding in findings):.1f} s)"
 
 
@@ -59,14 +74,14 @@ _COUNTED = {Verdict.BROKEN: "broken", Verdict.WARNING: "to look at", Verdict.SKI
 
 
 def as_json(agent: str, findings: Sequence[Finding]) -> str:
-    ok = all(finding.verdict is not Verdict.BROKEN for finding in findings)
+    ok = not any(finding.fails() for finding in findings)
     return json.dumps({"agent": agent, "ok": ok, "rules": [asdict(finding) for finding in findings]}, indent=2)
 
 
 def as_junit(agent: str, findings: Sequence[Finding]) -> str:
     """Return a `<testsuite>` with a case for each rule. A warning is a passed case with a property."""
-    broken = sum(finding.verdict is Verdict.BROKEN for finding in findings)
-    skipped = sum(finding.verdict is Verdict.SKIPPED for finding in findings)
+    broken = sum(finding.fails() for finding in findings)
+    skipped = sum(finding.verdict is Verdict.SKIPPED and not finding.fails() for finding in findings)
     head = (
         f'<testsuite name={quoteattr(agent)} tests="{len(findings)}" failures="{broken}" errors="0" skipped="{skipped}"'
     )
@@ -74,7 +89,7 @@ def as_junit(agent: str, findings: Sequence[Finding]) -> str:
     for finding in findings:
         case = f'<testcase classname={quoteattr(agent)} name={quoteattr(finding.title)} time="{finding.took_s:.3f}"'
         text = quoteattr(_printable(line(finding)))
-        match finding.verdict:
+        match Verdict.BROKEN if finding.fails() else finding.verdict:
             case Verdict.HOLDS:
                 lines.append(f"  {case}/>")
             case Verdict.SKIPPED:

@@ -3,31 +3,32 @@
 Theory of operation. A trial takes the service through all states: stopped, started, killed, frozen, interrupted
 during its start, promoted, moved. In each state it runs the actions that the cluster may run at any moment, and
 compares the answers with those that the cluster relies on. Each comparison is a rule with a sentence for the author. If
-the service cannot be started at all, rules that need a running service are skipped.
+the service cannot be started at all, rules that need a running service are not tried, and the agent has not passed.
 
 A rule that the cluster relies on either holds or is broken. Any other problem is a warning, because many agents have it
 and have worked for years.
 
-In the end, the service is always stopped, and no process of the trial is left.
+The trial begins with a stopped service (`first_probe`). In the end, the service is stopped again,
+and no process of the trial is left.
 """
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Final
 
 from agents import agent_output
-from agents.metadata import AgentMetadata, Parameter, parse
+from agents.metadata import AgentMetadata, parse
 from agents.metadata import MetadataError as BadDescription
 from agents.types import ExecStatus, OcfCode, OperationResult
-from agents.workbench.bench import Bench
+from agents.workbench import primaries, wrong_parameters
+from agents.workbench.bench import AS_CLONE, HARD_ERRORS, HEALTHY, MONITOR_MS, Bench
+from agents.workbench.first_probe import stopped_monitor
 from agents.workbench.mishaps import Mishaps
 from agents.workbench.report import Finding, Verdict
-from agents.workbench.wording import answer_of, mend_hang, one_of, skipped
+from agents.workbench.wording import answer_of, mend_hang, not_tried, one_of, rest_not_tried, skipped
 
 OK: Final = (int(OcfCode.OK),)
 STOPPED: Final = (int(OcfCode.NOT_RUNNING),)
@@ -37,19 +38,11 @@ CANNOT: Final = frozenset(
     (OcfCode.INVALID_PARAM, OcfCode.UNIMPLEMENT_FEATURE, OcfCode.NOT_INSTALLED, OcfCode.NOT_CONFIGURED)
 )
 """Exit codes of an agent that cannot do something with these parameters, or on this machine."""
-REFUSED: Final = (int(OcfCode.INVALID_PARAM), int(OcfCode.NOT_CONFIGURED))
-MISSING: Final = (int(OcfCode.NOT_INSTALLED), *REFUSED)
 GONE_S: Final = 3.0
 """Maximum number of seconds until `monitor` must notice that a service was killed."""
-NOWHERE: Final = "/nonexistent/program"
-AS_CLONE: Final = {
-    **dict.fromkeys(("master_max", "promoted_max", "clone_max"), "1"),
-    **dict.fromkeys(("master_node_max", "promoted_node_max", "clone_node_max"), "1"),
-    "notify": "true",
-}
-"""Meta-attributes of a promotable clone."""
 CUTS: Final = (0.2, 0.6)
 """Parts of a start's usual time at which the start is killed."""
+_LOOKING: Final = ("monitor", "status", "meta-data", "validate-all")
 FLOOD: Final = 20_000
 """Number of characters above which the output of one run is too long."""
 
@@ -65,8 +58,6 @@ class Trial:
     _start_s: float = 0.0
     _says_stopped: tuple[int, ...] = STOPPED
     """Exit codes of this agent's monitor for "stopped". A wrong code is reported once, not in each state."""
-    _absent: str = ""
-    """Program that this machine lacks, in the agent's words. Without it, the service cannot be tested."""
     _printed: int = 0
     """Number of characters that the last action has printed."""
     _hangs: str = ""
@@ -75,6 +66,7 @@ class Trial:
 
     async def run(self) -> AsyncIterator[Finding]:
         """Yield the result of each rule as soon as it is known. At the end, no process of the service is left."""
+        began = time.monotonic()
         try:
             if self.sequence:
                 stages: Iterable[Callable[[], AsyncIterator[Finding]]] = (self._steps,)
@@ -82,14 +74,16 @@ class Trial:
                 stages = (self._description, self._stopped, self._life, self._accidents, self._roles, self._parameters)
             for stage in stages:
                 async for finding in stage():
-                    yield finding
+                    yield replace(finding, took_s=time.monotonic() - began)
+                    began = time.monotonic()
                     if self._hangs:
-                        yield skipped("rest", "the rest of the contract", f"{self._hangs} hangs")
+                        yield rest_not_tried(f"{self._hangs} hangs")
                         return
                 if self.metadata is None and not self.sequence:
                     return
         finally:
-            if self._hangs != "stop":
+            acted = self.metadata is not None or any(action not in _LOOKING for action, _ in self.sequence)
+            if acted and self._hangs != "stop":
                 await self._end_service()
             self.bench.end_all()
 
@@ -106,7 +100,6 @@ class Trial:
         Then test an unknown action and `validate-all`.
         """
         bare = self.bench.with_parameters({})
-        began = time.monotonic()
         result = await bare.run("meta-data", timeout_ms=10_000)
         problem = "" if result.ok else answer_of(result)
         if result.ok:
@@ -120,7 +113,6 @@ class Trial:
             expected="exit code 0 and the XML of the OCF on standard output",
             seen=problem,
             mend="print the description before anything else is looked at: parameters, programs, the cluster",
-            took_s=time.monotonic() - began,
         )
         if self.metadata is None:
             return
@@ -139,39 +131,21 @@ class Trial:
             )
 
     async def _stopped(self) -> AsyncIterator[Finding]:
-        began = time.monotonic()
-        result = await self._end_service()  # The service may have been running before the trial.
-        if self.bench.hung:
-            self._hangs, seen, took_s = "stop", answer_of(result), time.monotonic() - began
-            yield Finding(
-                "stop", "stop ends", Verdict.BROKEN, "stop", one_of(OK), seen, self._mend_hang("stop"), took_s
-            )
-            return
         probe = await self.bench.run("monitor")
         if probe.rc == OcfCode.NOT_CONFIGURED and self.metadata is not None and self.metadata.promotable:
             self.bench.meta = AS_CLONE
-        if probe.rc == ABSENT and probe.exit_reason:
-            self._absent = probe.exit_reason
-            yield skipped("monitor-stopped", "monitor of a stopped service answers 7", self._absent)
-            return
-        found = await self._expect(
-            *("monitor-stopped", "monitor of a stopped service answers 7", "monitor", STOPPED),
-            "return $OCF_NOT_RUNNING (7) when nothing runs. 1 means a failure: "
-            "the cluster would stop it everywhere first, on every boot",
-        )
-        if found.verdict is Verdict.BROKEN and not self._hangs and not found.seen.startswith("0 "):
-            self._says_stopped = (*STOPPED, int(found.seen.split()[0]))
-        yield found
+            probe = await self.bench.run("monitor")
+        if probe.status is ExecStatus.TIMEOUT:
+            self._hangs = "monitor"
+        elif probe.rc not in (*OK, *STOPPED):
+            self._says_stopped = (*STOPPED, probe.rc)
+        yield stopped_monitor(probe, self.bench)
         yield await self._expect(
             *("stop-stopped", "stop of a stopped service answers 0", "stop", OK),
-            "look first: when monitor says 7, return 0 at once. A stop that fails gets the node fenced",
+            "look first: when monitor says 7, return 0 at once",
         )
 
     async def _life(self) -> AsyncIterator[Finding]:
-        if self._absent:
-            self._found.append(skipped("start", "start answers 0", self._absent))
-            yield self._found[-1]
-            return
         began = time.monotonic()
         wanted = ("start", "start answers 0", "start", OK)
         mend = "return 0 when the service runs, and say why not with ocf_exit_reason"
@@ -182,10 +156,12 @@ class Trial:
             first = await self._expect(*wanted, mend)
         self._start_s = time.monotonic() - began
         if first.seen.startswith(f"{ABSENT} (") and ": " in first.seen:
-            first = skipped("start", "start answers 0", first.seen)  # This machine lacks a program.
+            first = not_tried("start", "start answers 0", first.seen, Verdict.BROKEN)  # This machine lacks a program.
         yield first
         if first.verdict is not Verdict.HOLDS:
             self._found.append(first)
+            mend = "let stop answer 0 when nothing runs: a stop follows each failed start"
+            yield await self._expect("stop", "stop after that answers 0", "stop", OK, mend)
             return
         if self._printed > FLOOD:
             yield Finding(
@@ -222,7 +198,7 @@ class Trial:
             mend = "it may need parameters of its own; without them it has to answer as the plain monitor does"
             yield _milder(await self._expect(f"monitor-{level}", title, "monitor", OK, mend, level=level))
         before = self.bench.processes()
-        result = await self.bench.run("monitor", interval_ms=10_000)
+        result = await self.bench.run("monitor", interval_ms=MONITOR_MS)
         left = self.bench.processes() - before and self.bench.settled() - before
         if left:
             yield Finding(
@@ -257,14 +233,12 @@ class Trial:
             yield finding
         for share in CUTS:
             yield _milder(await self._interrupted(share))
-        assert self.metadata is not None
-        defaults = {each.name: each.default or "" for each in self.metadata.parameters.values()}
-        async for finding in Mishaps(self.bench, {**defaults, **self.parameters}, self._end_service).run():
+        async for finding in Mishaps(self.bench, self._values(), self._end_service).run():
             yield finding
 
     async def _killed(self) -> AsyncIterator[Finding]:
         await self.bench.run("start")
-        victims = self.bench.settled() - self.bench.helpers()
+        victims = self.bench.service()
         if not victims:  # The service is an address or a mount. It may have helpers that continue for a while.
             yield skipped("killed", "a killed service is noticed", "it leaves no process that could be killed")
             await self.bench.run("stop")
@@ -272,14 +246,20 @@ class Trial:
         did = f"start, then kill -9 {self.bench.names(victims)}, then monitor"
         self.bench.end_all()
         deadline = time.monotonic() + GONE_S
-        result = await self.bench.run("monitor", interval_ms=10_000)
+        result = await self.bench.run("monitor", interval_ms=MONITOR_MS)
         while result.rc == OcfCode.OK and time.monotonic() < deadline:
-            result = await self.bench.run("monitor", interval_ms=10_000)
-        fine = result.rc != OcfCode.OK and result.status is ExecStatus.DONE
+            result = await self.bench.run("monitor", interval_ms=MONITOR_MS)
+        fine = result.rc not in HEALTHY and result.status is ExecStatus.DONE
         yield Finding(
             *("killed", "a killed service is noticed", Verdict.HOLDS if fine else Verdict.BROKEN, did),
             *("7 or an error", answer_of(result), "ask the service itself, not only for its pid file"),
         )
+        if result.rc in HARD_ERRORS:
+            verdict = Verdict.BROKEN if result.rc == OcfCode.NOT_CONFIGURED else Verdict.WARNING
+            yield Finding(
+                *("crash-code", "a crash is an error that a restart can repair", verdict, did, "7 or 1"),
+                *(answer_of(result), "return 7 or 1 for a dead service, and never the exit code of another program"),
+            )
         mend = "a pid file without its process means that nothing runs: remove it and return 0"
         yield await self._expect("stop-killed", "stop after that answers 0", "stop", OK, mend)
         mend = "remove what a killed service leaves (pid file, socket, lock) before you start it"
@@ -288,7 +268,6 @@ class Trial:
 
     async def _interrupted(self, share: float) -> Finding:
         """Kill a start with all its processes. Afterwards the service must stop and start as usual."""
-        began = time.monotonic()
         await self.bench.run("start", kill_after_s=max(0.005, self._start_s * share))
         problem, steps = (
             "",
@@ -307,7 +286,6 @@ class Trial:
             expected="0, 7, 0, 0, 0",
             seen=problem,
             mend="do not trust files that a half-finished start has written",
-            took_s=time.monotonic() - began,
         )
 
     async def _roles(self) -> AsyncIterator[Finding]:
@@ -322,7 +300,12 @@ class Trial:
                 *(("start", OK), ("monitor", OK), ("promote", OK), ("monitor", PROMOTED), ("promote", OK)),
                 *(("demote", OK), ("monitor", OK), ("demote", OK), ("stop", OK), ("monitor", self._says_stopped)),
             )
-            yield await self._sequence("promotion", "it is promoted and demoted", steps, mend, meta)
+            promotion = await self._sequence("promotion", "it is promoted and demoted", steps, mend, meta)
+            yield promotion
+            if promotion.verdict is Verdict.HOLDS:
+                async for finding in primaries.scores(self.bench):
+                    yield finding
+                yield await primaries.crash(self.bench)
             yield await self._after_power_cut(meta)
         if {"migrate_to", "migrate_from"} <= self.metadata.action_names:
             meta = {"migrate_source": "here", "migrate_target": "there"}
@@ -338,13 +321,12 @@ class Trial:
         According to its data it is still the primary, but another node may have been promoted in the meantime.
         """
         rule, title = "power-cut", "after a power cut it starts unpromoted"
-        began = time.monotonic()
         await self.bench.run("start", meta=meta)
         promoted = await self.bench.run("promote", meta=meta)
         if promoted.rc != OcfCode.OK:
             await self._end_service()
-            return skipped(rule, title, f"promote answers {answer_of(promoted)}")
-        if not self.bench.settled():
+            return not_tried(rule, title, f"promote answers {answer_of(promoted)}")
+        if not self.bench.service():
             await self._end_service()
             return skipped(rule, title, "it leaves no process that could be killed")
         self.bench.cut_power()
@@ -357,13 +339,12 @@ class Trial:
             *(rule, title, Verdict.WARNING if twice else Verdict.HOLDS),
             *("start, promote, kill all and empty HA_RSCTMP, start, monitor", one_of(OK), answer_of(result)),
             "let start make it a follower, whatever it was before: another node may be promoted by now",
-            time.monotonic() - began,
         )
 
     async def _sequence(
         self, rule: str, title: str, steps: tuple[tuple[str, tuple[int, ...]], ...], mend: str, meta: Mapping[str, str]
     ) -> Finding:
-        began, done = time.monotonic(), []
+        done = []
         for action, expected in steps:
             result = await self.bench.run(action, meta=meta)
             done.append(action)
@@ -372,66 +353,21 @@ class Trial:
                 mend = self._mend_hang(action) if self.bench.hung or result.status is ExecStatus.TIMEOUT else mend
                 await self._end_service()
                 if action == "promote" and result.rc in CANNOT and result.exit_reason:
-                    return skipped(rule, title, f"promote refuses: {result.exit_reason}")
-                return Finding(rule, title, Verdict.BROKEN, did, wanted, seen, mend, time.monotonic() - began)
-        return Finding(rule, title, Verdict.HOLDS, ", ".join(done), took_s=time.monotonic() - began)
+                    return not_tried(rule, title, f"promote refuses: {result.exit_reason}")
+                return Finding(rule, title, Verdict.BROKEN, did, wanted, seen, mend)
+        return Finding(rule, title, Verdict.HOLDS, ", ".join(done))
 
     # --- wrong parameters ---------------------------------------------------------------------------------------------
 
     async def _parameters(self) -> AsyncIterator[Finding]:
         assert self.metadata is not None
-        for each in self.metadata.parameters.values():
-            if each.required and each.name in self.parameters:
-                rest = {name: value for name, value in self.parameters.items() if name != each.name}
-                yield await self._refused(
-                    f"without-{each.name}", f"without {each.name} it does not start", rest, REFUSED
-                )
-            elif each.type in ("integer", "boolean") and each.name in self.parameters:
-                wrong = {**self.parameters, each.name: "nonsense"}
-                finding = await self._refused(f"wrong-{each.name}", f"{each.name}=nonsense is refused", wrong, REFUSED)
-                yield _milder(finding)
-        programs = [each for each in self.metadata.parameters.values() if self._is_program(each)]
-        for each in programs:
-            wrong = {**self.parameters, each.name: NOWHERE}
-            title = f"without its program ({each.name}) it says so"
-            yield _milder(await self._refused(f"missing-{each.name}", title, wrong, MISSING))
-        if not programs:
-            why = "no parameter has the path of a program"
-            yield skipped("missing-program", "without its program it says so", why)
+        async for finding in wrong_parameters.refusals(self.bench, self.metadata, self._values()):
+            yield finding
 
-    def _is_program(self, parameter: Parameter) -> bool:
-        value = self.parameters.get(parameter.name) or parameter.default or ""
-        return value.startswith("/") and Path(value).is_file() and os.access(value, os.X_OK)
-
-    async def _refused(self, rule: str, title: str, parameters: Mapping[str, str], codes: tuple[int, ...]) -> Finding:
-        """Test the agent with wrong parameters. It must refuse to start, give a reason, and still stop."""
-        began, bench = time.monotonic(), self.bench.with_parameters(parameters)
-        result = await bench.run("start")
-        stopped = await bench.run("stop")
-        bench.end_all()
-        did, expected, seen, verdict = (
-            "start",
-            f"{one_of(codes)}, with a reason",
-            answer_of(result, bench.hung),
-            Verdict.HOLDS,
-        )
-        mend = "check the parameters before you begin: exit 6 for a wrong one, 5 for a missing program"
-        if result.rc == OcfCode.OK:
-            # The agent can do more than it promises, which does no harm.
-            verdict, mend = Verdict.WARNING, "describe the parameter as optional, or refuse to start without it"
-        elif result.rc not in codes:
-            verdict = Verdict.BROKEN if bench.hung else Verdict.WARNING
-        elif stopped.rc != OcfCode.OK:
-            did, expected, seen, verdict = (
-                "start, stop",
-                "stop answers 0",
-                f"stop: {answer_of(stopped)}",
-                Verdict.WARNING,
-            )
-            mend = (
-                "let stop answer 0 when nothing runs, whatever the parameters: a stop that fails gets the node fenced"
-            )
-        return Finding(rule, title, verdict, did, expected, seen, mend, time.monotonic() - began)
+    def _values(self) -> dict[str, str]:
+        """Return the parameters with their defaults."""
+        assert self.metadata is not None
+        return {**{each.name: each.default or "" for each in self.metadata.parameters.values()}, **self.parameters}
 
     async def _end_service(self) -> OperationResult:
         """Demote and stop the service, as the cluster does."""
@@ -459,7 +395,6 @@ class Trial:
         level: str = "",
     ) -> Finding:
         """Run one action, and compare its exit code with those that the cluster relies on."""
-        began = time.monotonic()
         result = await self.bench.run(
             action,
             meta=meta,
@@ -471,9 +406,8 @@ class Trial:
             mend = self._mend_hang(action)
             self._hangs = action if action in ("monitor", "stop") else ""
         did = action + (f" with OCF_CHECK_LEVEL={level}" if level else "")
-        took_s = time.monotonic() - began
         verdict = Verdict.HOLDS if fine else Verdict.BROKEN
-        return Finding(rule, title, verdict, did, one_of(codes), answer_of(result, self.bench.hung), mend, took_s)
+        return Finding(rule, title, verdict, did, one_of(codes), answer_of(result, self.bench.hung), mend)
 
     def _same_processes(self, before: frozenset[int]) -> Finding:
         extra = self.bench.processes() - before
@@ -497,7 +431,8 @@ class Trial:
             return Finding("left", title, Verdict.BROKEN, "stop", "no process", self.bench.names(left), mend)
         if files:
             seen, mend = ", ".join(sorted(files)[:5]), "remove pid files and sockets in stop"
-            return Finding("left", title, Verdict.WARNING, "stop", "no file in HA_RSCTMP", seen, mend)
+            effect = "a later action may believe the stale file"
+            return Finding("left", title, Verdict.WARNING, "stop", "no file in HA_RSCTMP", seen, mend, effect=effect)
         return Finding("left", title, Verdict.HOLDS)
 
 

@@ -37,4 +37,14 @@ def one_of(codes: tuple[int, ...]) -> str:
 
 
 def skipped(rule: str, title: str, why: str) -> Finding:
-    return Finding(rule, title, Verdict.SKIPPED, seen=why)
+    """Return the result of a rule that does not apply to this agent."""
+    return not_tried(rule, title, why, Verdict.HOLDS)
+
+
+def not_tried(rule: str, title: str, why: str, counts_as: Verdict = Verdict.WARNING) -> Finding:
+    """Return the result of a rule that applies, but could not be tried."""
+    return Finding(rule, title, Verdict.SKIPPED, seen=why, counts_as=counts_as)
+
+
+def rest_not_tried(why: str) -> Finding:
+    return not_tried("rest", "the rest of the contract", why, Verdict.BROKEN)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-import tempfile
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -16,15 +16,15 @@ from agents.metadata import MetadataError, parse
 from agents.paths import AgentPaths
 from agents.runner import Runner
 from agents.types import AgentError, AgentId, OcfCode, Operation, Standard
+from agents.workbench import job, report
 from agents.workbench import lint as linting
 from agents.workbench import new as making
-from agents.workbench import report
-from agents.workbench.bench import Bench
 from agents.workbench.new import CannotMake, Language, Wishes
 from agents.workbench.report import Finding, Verdict
-from agents.workbench.trial import Trial
-from crm.shell.session import ShellError
+from crm.api.errors import ApiError
+from crm.shell.session import LiveSession, ShellError, first_steps
 from crm.shell.shell import Shell, shell_of
+from crm.verbs.same_service import resources_like
 from crm.verbs.this_node import node_paths
 
 AgentArgument = Annotated[str, typer.Argument(metavar="AGENT", help="A file, or a name such as ocf:own:counter.")]
@@ -120,6 +120,12 @@ def test(
     junit: Annotated[Path | None, typer.Option(help="Write the report to this file, for CI.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print the report as JSON.")] = False,
     strict: Annotated[bool, typer.Option("--strict", help="Warnings count, too.")] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Test although the cluster has such a resource, or the first probe fails.")
+    ] = False,
+    isolation: Annotated[
+        bool, typer.Option("--isolation/--no-isolation", help="Whether the agent sees only the processes of the test.")
+    ] = True,
 ) -> None:
     """Test an agent against the OCF contract. Really starts and stops the service on this machine."""
     shell, (paths, found) = shell_of(context), resolve(agent)
@@ -127,14 +133,11 @@ def test(
     steps = tuple(_step(word) for word in sequence.split())
     if patience is not None and patience <= 0:
         raise ShellError(f"--patience {patience:g}: expected some seconds")
-    findings: list[Finding] = []
-    with tempfile.TemporaryDirectory(prefix="vigil-ra-") as folder:
-        try:
-            asyncio.run(
-                _try(paths, found, Path(folder), given, patience or 0.0, steps, findings, None if as_json else shell)
-            )
-        except KeyboardInterrupt:
-            raise typer.Exit(SIGINT_CODE) from None
+    force = force or shell.force
+    if not force:
+        _refuse_managed(shell, found, given)
+    wanted = job.Job(found, paths, _source(paths, found), given, patience or 0.0, steps, force, isolation)
+    findings = _try(wanted, None if as_json else shell)
     if as_json:
         shell.say(report.as_json(str(found), findings))
     else:
@@ -162,21 +165,42 @@ def validate(
     shell_of(context).say(f"{found} accepts these parameters")
 
 
-async def _try(
-    paths: AgentPaths,
-    agent: AgentId,
-    folder: Path,
-    parameters: dict[str, str],
-    patience: float,
-    steps: tuple[tuple[str, int], ...],
-    findings: list[Finding],
-    shell: Shell | None,
-) -> None:
-    with Bench(agent, paths, folder, parameters, patience) as bench:
-        async for finding in Trial(bench, parameters, steps).run():
-            findings.append(finding)
-            if shell is not None:
-                shell.say(report.line(finding))
+def _refuse_managed(shell: Shell, agent: AgentId, parameters: dict[str, str]) -> None:
+    """Raise ShellError if this machine's cluster may manage the service. --cib and --host name no such cluster."""
+    run_dir = None if shell.host else shell.run_dir
+    if first_steps(run_dir):
+        return
+    advice = "Test on another machine or in a lab. If these parameters name another service, add --force"
+    try:
+        with closing(LiveSession(run_dir)) as session:
+            names = resources_like(session.query_cib(), agent, parameters)
+    except ApiError as error:
+        why = str(error).partition("\n")[0]
+        raise ShellError(
+            f"this machine's cluster may manage the service, and cannot be asked: {why}. {advice}"
+        ) from None
+    if names:
+        raise ShellError(f"the cluster manages {', '.join(names)}, which the test could stop or run twice. {advice}")
+
+
+def _source(paths: AgentPaths, agent: AgentId) -> str:
+    for path in _candidates(paths, agent):
+        with suppress(OSError):
+            return path.read_text(encoding="utf-8", errors="replace")
+    return ""
+
+
+def _try(wanted: job.Job, shell: Shell | None) -> list[Finding]:
+    findings = []
+    try:
+        with closing(job.run(wanted)) as results:
+            for finding in results:
+                findings.append(finding)
+                if shell is not None:
+                    shell.say(report.line(finding))
+    except KeyboardInterrupt:
+        raise typer.Exit(SIGINT_CODE) from None
+    return findings
 
 
 def resolve(text: str) -> tuple[AgentPaths, AgentId]:
@@ -218,6 +242,5 @@ def _step(word: str) -> tuple[str, int]:
 
 
 def _end(findings: list[Finding], *, strict: bool) -> None:
-    bad = {Verdict.BROKEN, Verdict.WARNING} if strict else {Verdict.BROKEN}
-    if any(finding.verdict in bad for finding in findings):
+    if any(finding.fails(strict=strict) for finding in findings):
         raise typer.Exit(1)
