@@ -25,16 +25,15 @@ meta-data) echo '<resource-agent name="shop"><version>1.1</version><parameters>
 start) ours && exit
     has $OCF_RESKEY_program; has $OCF_RESKEY_config; {prepare}; rm -f $ROLE
     {launch} </dev/null >/dev/null 2>&1 &
-    echo $! >$P || exit 1
-    until ours; do sleep 0.02; done; score ;;
+    {note} || exit 1
+    {wait}; score ;;
 stop) {before_stop}
     if ours; then {end}; fi; rm -f $P $ROLE ;;
 monitor) {before_monitor}
-    ours || exit 7
+    ours || {stopped}
     {renew}; [ ! -e $ROLE ] || exit 8 ;;
 promote) ours || exit 7; {promote} ;;
 demote) {demote} ;;
-{cases}
 *) exit 3 ;;
 esac
 """
@@ -44,10 +43,13 @@ RIGHT = {
     "prepare": "mkdir -p /run/shop",
     "launch": "setsid $OCF_RESKEY_program 600",
     "end": "kill $pid; kill -CONT $pid; gone",
+    "note": "echo $! >$P",
+    "wait": "until ours; do sleep 0.02; done",
+    "stopped": "exit 7",
     "renew": "score",
     "promote": "touch $ROLE",
     "demote": "ours || exit 7; rm -f $ROLE",
-    **dict.fromkeys(("actions", "before_stop", "before_monitor", "cases"), ""),
+    **dict.fromkeys(("actions", "before_stop", "before_monitor"), ""),
 }
 ROLES = {"actions": '<action name="promote" timeout="20s"/><action name="demote" timeout="20s"/>'}
 

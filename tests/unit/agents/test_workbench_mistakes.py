@@ -7,6 +7,8 @@ from planted_agents import ROLES, faults
 
 pytestmark = [pytest.mark.needs("namespaces")]
 
+LATE = {"launch": """setsid sh -c "sleep 1; echo \\$\\$ >$P; exec $OCF_RESKEY_program 600" """, "note": ":"}
+"""A service that writes its pid file when it is ready."""
 MISTAKES = {
     "wrong interpreter": ("meta-data", {"interpreter": "/usr/bin/no-such-shell"}),
     "stop fails on a stale pid file": ("stop-killed", {"before_stop": "[ ! -e $P ] || exists || exit 1"}),
@@ -20,6 +22,22 @@ MISTAKES = {
     "only start sets a score": ("score-renewed", {**ROLES, "renew": ":"}),
     "the folder in run is not made": ("empty-run", {"prepare": ":"}),
     "stop kills by name": ("namesake", {"end": "pkill -9 -x shopd; gone"}),
+    # The comments name reports in the repositories of ClusterLabs on GitHub.
+    # resource-agents 128
+    "monitor passes on the code of grep": ("monitor-stopped", {"stopped": "{ echo | grep -q shopd; exit; }"}),
+    "another check level is refused": ("other-level", {"renew": "[ ${OCF_CHECK_LEVEL:-0} = 0 ] || exit 6"}),
+    # resource-agents 26
+    "an exit code is not defined": ("monitor-running", {"renew": "[ -e $ROLE ] && exit 8; exit $OCF_RUNNING"}),
+    # resource-agents 600
+    "start gives up on a service that is not ready": ("start", {**LATE, "wait": "ours || exit 1"}),
+    # resource-agents 682
+    "a function is missing after a crash": ("commands", {"stopped": "{ [ ! -e $P ] || ocf_exit_reason gone; exit 7; }"}),
+    # booth 13
+    "a lost pid file hides the service": ("lost-pid", {}),
+    # pacemaker-1.0 2
+    "start returns before the pid file exists": ("monitor-running", {**LATE, "wait": ":"}),
+    # resource-agents 1562
+    "a login message is in the pid file": ("left", {"note": "{ echo Welcome; echo $!; } >$P", "wait": ":"}),
 }
 
 
