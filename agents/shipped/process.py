@@ -36,7 +36,8 @@ class Process(Agent):
     def validate(self) -> None:
         if f"SIG{self.stop_signal.removeprefix('SIG')}" not in signal.Signals.__members__:
             raise Misconfigured(f"stop_signal is {self.stop_signal!r}, expected a signal such as TERM or INT")
-        if not self.directory.is_dir():
+        # The folder may be on shared storage. "Not installed" from a probe would ban the service from the spare node.
+        if self.ocf_action not in ("monitor", "status") and not self.directory.is_dir():
             raise NotInstalled(f"there is no folder {self.directory}")
         program = self.command.split()[0] if self.command.strip() else ""
         if _PATH.fullmatch(program) and not os.access(program, os.X_OK):

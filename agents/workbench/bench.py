@@ -16,6 +16,7 @@ import asyncio
 import contextlib
 import ctypes
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -54,11 +55,17 @@ AS_CLONE: Final = {
     "notify": "true",
 }
 """Meta-attributes of a promotable clone."""
-HEALTHY: Final = frozenset((OcfCode.OK, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED))
+HEALTHY: Final = frozenset((OcfCode.OK, OcfCode.RUNNING_PROMOTED))
+_UNDEGRADED: Final[Mapping[int, int]] = {
+    OcfCode.DEGRADED: OcfCode.OK,
+    OcfCode.DEGRADED_PROMOTED: OcfCode.RUNNING_PROMOTED,
+}
 ACTIVE: Final = HEALTHY | {OcfCode.FAILED_PROMOTED}
 HARD_ERRORS: Final = frozenset(range(OcfCode.INVALID_PARAM, OcfCode.NOT_RUNNING))
 """Exit codes after which the cluster does not try this node again."""
 IDLE_SHARE: Final = 0.05
+_NOT_FOUND: Final = re.compile(r"(?m)^\S+: (?:line )?\d+: [\w.-]+: (?:command )?not found$")
+"""The message of dash and bash for an unknown command. The script goes on, so no exit code shows it."""
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 
 
@@ -90,10 +97,14 @@ class Bench:
     """True if the last run was ended because it did nothing."""
     polled: bool = False
     """True if the last run has started new processes in the second half of its time."""
+    degraded: bool = False
+    """True if the last run was a monitor that answered "degraded". As in the cluster, that counts as running."""
     isolated: bool = False
     """True if this process has entered the namespaces of `isolation`."""
     source: str = ""
     """The text of the agent."""
+    not_found: set[str] = field(default_factory=set)
+    """The shell's messages about unknown commands, from all runs."""
     _steady: bool = False
     """True if a start has been seen to leave no short-lived process."""
 
@@ -154,7 +165,10 @@ class Bench:
                 if not running.done():
                     self.end_all()  # Everything that the action started is ended with it.
                 return await running
-            return await self._watch(running, self.processes(), self.patience_s)
+            result = await self._watch(running, self.processes(), self.patience_s)
+            self.not_found.update(_NOT_FOUND.findall(result.stderr))
+            self.degraded = action == "monitor" and result.rc in _UNDEGRADED
+            return replace(result, rc=int(_UNDEGRADED[result.rc])) if self.degraded else result
         finally:
             if running.cancel():  # The user has cancelled the test. The last stop must not run beside this action.
                 await asyncio.wait((running,))
@@ -324,8 +338,10 @@ class Bench:
         shutil.rmtree(self._transient, ignore_errors=True)
 
     def files(self) -> frozenset[str]:
-        """Return the files in the folder for the agents' state."""
-        return frozenset(str(path.relative_to(self.rsctmp)) for path in self.rsctmp.rglob("*") if not path.is_dir())
+        """Return the files in the folder for the agents' state, without those of file systems mounted there."""
+        mounts = isolation.mounts_in(self.rsctmp)
+        own = (path for path in self.rsctmp.rglob("*") if mounts.isdisjoint((path, *path.parents)))
+        return frozenset(str(path.relative_to(self.rsctmp)) for path in own if not path.is_dir())
 
 
 def _life(pids: frozenset[int]) -> Life:

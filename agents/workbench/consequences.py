@@ -39,7 +39,8 @@ _BY_RULE: Final = {
     "migration": "each live migration ends in a restart",
     "without-* wrong-* missing-*": "the cluster tries a hopeless start on each node, or runs a wrong configuration",
     "step-*": "the cluster takes an unexpected answer for a failure",
-    "monitor-*": "this monitor restarts a healthy service again and again",
+    "commands": "the agent skips a step, or takes the missing command for a failure of the service",
+    "monitor-* other-level": "this monitor restarts a healthy service again and again",
 }
 """The first row with a matching pattern counts."""
 

@@ -16,8 +16,8 @@ from agents.workbench.wording import answer_of, mend_hang, one_of, rest_not_trie
 
 async def objections(bench: Bench, *, force: bool, whole: bool) -> AsyncIterator[Finding]:
     """Yield the reasons not to begin. `whole`: the whole contract is tested, and not a sequence of the user."""
-    if whole and not (await bench.with_parameters({}).run("meta-data")).ok:
-        return  # The trial reports this, and runs no other action.
+    # Without meta-data the probe usually fails, too. The trial reports the cause, and runs no other action.
+    undescribed = whole and not (await bench.with_parameters({}).run("meta-data")).ok
     # An agent that was started by hand has one of the last two names.
     for instance in (INSTANCE, "default", bench.agent.type):
         probe = await _probe(bench, instance)
@@ -28,7 +28,7 @@ async def objections(bench: Bench, *, force: bool, whole: bool) -> AsyncIterator
                 "a cluster would never start the service"
             )
             return
-        if probe.rc == OcfCode.NOT_RUNNING or force:
+        if probe.rc == OcfCode.NOT_RUNNING or force or undescribed:
             continue
         advice = "If you are sure that the service does not run, add --force"
         if probe.rc in (OcfCode.NOT_INSTALLED, OcfCode.NOT_CONFIGURED, OcfCode.INVALID_PARAM):

@@ -16,6 +16,7 @@ import contextlib
 import ctypes
 import os
 import random
+import re
 import struct
 from collections.abc import Collection, Iterator
 from itertools import pairwise
@@ -99,6 +100,13 @@ def run_without(hidden: Collection[Path]) -> Iterator[None]:
                 with contextlib.suppress(FileNotFoundError, PermissionError):
                     _show(entry, RUN / entry.name)
         yield
+
+
+def mounts_in(folder: Path) -> set[Path]:
+    """Return the mount points at and below a folder. The kernel writes their blanks in octal."""
+    names = (line.split()[1] for line in Path("/proc/self/mounts").read_bytes().splitlines())
+    plain = (re.sub(rb"\\(\d{3})", lambda found: bytes([int(found[1], 8)]), name) for name in names)
+    return {path for name in plain if (path := Path(os.fsdecode(name))).is_relative_to(folder)}
 
 
 def _show(entry: Path, place: Path) -> None:

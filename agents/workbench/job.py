@@ -11,10 +11,11 @@ import asyncio
 import contextlib
 import pickle
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import AsyncIterator, Callable, Generator, Mapping
+from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -28,9 +29,11 @@ from agents.workbench.consequences import explained
 from agents.workbench.first_probe import objections
 from agents.workbench.report import Finding
 from agents.workbench.trial import Trial
-from agents.workbench.wording import rest_not_tried, skipped
+from agents.workbench.wording import NEEDS_CLUSTER, rest_not_tried, skipped
 
 _SERVE: Final = f"import sys; sys.path.insert(0, {str(HERE.parent)!r}); from agents.workbench.job import serve; serve()"
+_WITH_KEEPERS: Final = (known.POSTGRESQL, known.MARIADB, known.FOLDERS)
+"""Agents whose keepers talk to the daemon. The test only imitates the cluster's commands."""
 _ENGINES: Final = re.compile(r"\b(?:podman|runc|crun|lxc-start)\b")
 """Programs that keep the process ids of all containers. In another PID namespace they would take them for dead."""
 
@@ -69,6 +72,10 @@ def run(job: Job) -> Generator[Finding]:
 def serve() -> None:
     """Carry out the job on the standard input."""
     job: Job = pickle.load(sys.stdin.buffer)
+    row = known.row(job.agent.type)
+    if row.provider == job.agent.provider and (row in _WITH_KEEPERS or row.needs_corosync) and not job.sequence:
+        _send(rest_not_tried(NEEDS_CLUSTER))
+        return
     obstacle = _obstacle(job) if job.isolate else "--no-isolation"
     if obstacle and job.isolate and lint.uses(job.source, lint.KILLS_BY_NAME):
         why = f"the agent kills by name, and cannot be isolated ({obstacle}). On a spare machine, use --no-isolation"
@@ -98,8 +105,8 @@ async def _stage(job: Job, findings: Callable[[Bench], AsyncIterator[Finding]], 
     loop.add_reader(sys.stdin, lambda: (loop.remove_reader(sys.stdin), task.cancel()))
     with (
         contextlib.suppress(asyncio.CancelledError),
-        tempfile.TemporaryDirectory(prefix="vigil-ra-") as folder,
-        Bench(job.agent, job.paths, Path(folder), job.parameters, job.patience_s) as bench,
+        _folder() as folder,
+        Bench(job.agent, job.paths, folder, job.parameters, job.patience_s) as bench,
     ):
         bench.isolated, bench.source = isolated, job.source
         async for finding in findings(bench):
@@ -107,6 +114,17 @@ async def _stage(job: Job, findings: Callable[[Bench], AsyncIterator[Finding]], 
             found = True
         return found
     return True
+
+
+@contextlib.contextmanager
+def _folder() -> Iterator[Path]:
+    """Provide the folder of the test. It is kept if the agent has left somebody's files mounted in it."""
+    folder = Path(tempfile.mkdtemp(prefix="vigil-ra-")).resolve()
+    try:
+        yield folder
+    finally:
+        if not isolation.mounts_in(folder):
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 def _send(finding: Finding) -> None:

@@ -42,6 +42,8 @@ CLOCK_SLACK_S: Final = 1.0
 TMPFILES: Final = (Path("/etc/tmpfiles.d"), Path("/usr/lib/tmpfiles.d"), Path("/usr/local/lib/tmpfiles.d"))
 """Folders with the lists of what a boot creates (tmpfiles.d(5))."""
 _IN_RUN: Final = re.compile(r"(?:/run|HA_VARRUN\}?)/(\w[\w.-]*)")
+_SETTINGS: Final = r"/etc/\S+|/\S+\.(?:conf|cnf|cfg|ini|toml|ya?ml)"
+"""Another instance has other settings, even if the meta-data do not give their default path."""
 _NO_PROCESS: Final = "it leaves no process"
 
 
@@ -248,7 +250,7 @@ class Mishaps:
         """Yield the names and command lines that these processes would have with other parameters."""
         own = [re.escape(value) for value in (*self.values.values(), INSTANCE) if value and not shutil.which(value)]
         programs = set(filter(shutil.which, self.values.values()))
-        pattern = re.compile(rf"(?<![^\W_])(?:{'|'.join(own)})(?![^\W_])")
+        pattern = re.compile(rf"(?<![^\W_])(?:{_SETTINGS}|{'|'.join(own)})(?![^\W_])")
         for pid in pids:
             with contextlib.suppress(OSError):
                 words = (
@@ -262,7 +264,7 @@ class Mishaps:
         bench, rule, title = self.bench, "empty-run", "it makes its folders in /run"
         folders = await self._run_folders()
         if not folders:
-            yield skipped(rule, title, "it writes to no folder there that a boot removes")
+            yield skipped(rule, title, "no successful start wrote to a folder there that a boot removes")
             return
         if not bench.isolated:
             yield not_tried(rule, title, "without isolation, the folders cannot be hidden")
@@ -282,12 +284,12 @@ class Mishaps:
     async def _run_folders(self) -> set[Path]:
         """Start and stop the service. Return the folders in /run that it names and writes to, and that a boot loses."""
         before, began_s = {path: _changes(path) for path in _entries(RUN)}, time.time()
-        await self.bench.run("start")
+        works = (await self.bench.run("start")).ok and (await self.bench.run("monitor")).ok
         pids = self.bench.service()
         words = [self.bench.source, *self.values.values(), *map(str, self._pid_files(pids, began_s))]
         words += [word for pid in pids for word in self.bench.command_line(pid)]
         named = _named_in_run(" ".join(words)) & before.keys()
-        written = {path for path in named if path.is_dir() and _changes(path) != before[path]}
+        written = {path for path in named if works and path.is_dir() and _changes(path) != before[path]}
         await self.bench.run("stop")
         return written - _made_at_boot() - {self.bench.paths.rsctmp, *self.bench.folder.parents}
 

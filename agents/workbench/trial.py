@@ -28,7 +28,7 @@ from agents.workbench.bench import AS_CLONE, HARD_ERRORS, HEALTHY, MONITOR_MS, B
 from agents.workbench.first_probe import stopped_monitor
 from agents.workbench.mishaps import Mishaps
 from agents.workbench.report import Finding, Verdict
-from agents.workbench.wording import answer_of, mend_hang, not_tried, one_of, rest_not_tried, skipped
+from agents.workbench.wording import NEEDS_CLUSTER, answer_of, mend_hang, not_tried, one_of, rest_not_tried, skipped
 
 OK: Final = (int(OcfCode.OK),)
 STOPPED: Final = (int(OcfCode.NOT_RUNNING),)
@@ -40,8 +40,11 @@ CANNOT: Final = frozenset(
 """Exit codes of an agent that cannot do something with these parameters, or on this machine."""
 GONE_S: Final = 3.0
 """Maximum number of seconds until `monitor` must notice that a service was killed."""
+OTHER_LEVEL: Final = "1"
 CUTS: Final = (0.2, 0.6)
 """Parts of a start's usual time at which the start is killed."""
+_UNANSWERED: Final = ("crm_mon", "cibadmin", "crm_resource")
+"""Commands whose imitations print nothing."""
 _LOOKING: Final = ("monitor", "status", "meta-data", "validate-all")
 FLOOD: Final = 20_000
 """Number of characters above which the output of one run is too long."""
@@ -71,7 +74,15 @@ class Trial:
             if self.sequence:
                 stages: Iterable[Callable[[], AsyncIterator[Finding]]] = (self._steps,)
             else:
-                stages = (self._description, self._stopped, self._life, self._accidents, self._roles, self._parameters)
+                stages = (
+                    self._description,
+                    self._stopped,
+                    self._life,
+                    self._accidents,
+                    self._roles,
+                    self._parameters,
+                    self._commands,
+                )
             for stage in stages:
                 async for finding in stage():
                     yield replace(finding, took_s=time.monotonic() - began)
@@ -157,6 +168,8 @@ class Trial:
         self._start_s = time.monotonic() - began
         if first.seen.startswith(f"{ABSENT} (") and ": " in first.seen:
             first = not_tried("start", "start answers 0", first.seen, Verdict.BROKEN)  # This machine lacks a program.
+        elif first.verdict is Verdict.BROKEN and any(name in first.seen for name in _UNANSWERED):
+            first = not_tried("start", "start answers 0", f"{first.seen}; {NEEDS_CLUSTER}", Verdict.BROKEN)
         yield first
         if first.verdict is not Verdict.HOLDS:
             self._found.append(first)
@@ -197,6 +210,12 @@ class Trial:
             title = f"the deeper monitor (OCF_CHECK_LEVEL={level}) answers 0"
             mend = "it may need parameters of its own; without them it has to answer as the plain monitor does"
             yield _milder(await self._expect(f"monitor-{level}", title, "monitor", OK, mend, level=level))
+        if OTHER_LEVEL not in levels and (await self.bench.run("monitor")).ok:
+            title, mend = (
+                "monitor accepts a check level that it does not have",
+                "use the next lower level that you have",
+            )
+            yield _milder(await self._expect("other-level", title, "monitor", OK, mend, level=OTHER_LEVEL))
         before = self.bench.processes()
         result = await self.bench.run("monitor", interval_ms=MONITOR_MS)
         left = self.bench.processes() - before and self.bench.settled() - before
@@ -206,7 +225,7 @@ class Trial:
                 *("no new processes", self.bench.names(left), "wait for what monitor starts"),
             )
         lines = agent_output.lines(result.stderr)
-        if lines or len(result.stdout) > FLOOD:
+        if (lines and not self.bench.degraded) or len(result.stdout) > FLOOD:
             yield Finding(
                 *("monitor-quiet", "monitor is quiet while all is well", Verdict.WARNING, "monitor, while it runs"),
                 *(
@@ -364,6 +383,13 @@ class Trial:
         async for finding in wrong_parameters.refusals(self.bench, self.metadata, self._values()):
             yield finding
 
+    async def _commands(self) -> AsyncIterator[Finding]:
+        if self.bench.not_found:
+            yield Finding(
+                *("commands", "each command that it calls exists", Verdict.WARNING, "all actions above", ""),
+                *("; ".join(sorted(self.bench.not_found)), "correct the name, or load the file that defines it"),
+            )
+
     def _values(self) -> dict[str, str]:
         """Return the parameters with their defaults."""
         assert self.metadata is not None
@@ -424,7 +450,9 @@ class Trial:
         )
 
     def _nothing_left(self) -> Finding:
-        left, files = self.bench.settled(), self.bench.files()
+        left = self.bench.settled()
+        # Logs, files for flock and notes for the next start stay on purpose.
+        files = [name for name in self.bench.files() if "pid" in name or (self.bench.rsctmp / name).is_socket()]
         title = "stop leaves nothing behind"
         if left:
             mend = "end the whole service, and wait until all of it is gone"
@@ -432,7 +460,9 @@ class Trial:
         if files:
             seen, mend = ", ".join(sorted(files)[:5]), "remove pid files and sockets in stop"
             effect = "a later action may believe the stale file"
-            return Finding("left", title, Verdict.WARNING, "stop", "no file in HA_RSCTMP", seen, mend, effect=effect)
+            return Finding(
+                "left", title, Verdict.WARNING, "stop", "no pid file or socket in HA_RSCTMP", seen, mend, effect=effect
+            )
         return Finding("left", title, Verdict.HOLDS)
 
 

@@ -8,6 +8,7 @@ from agents import agent_output
 from agents.types import ExecStatus, OcfCode, OperationResult
 from agents.workbench.report import Finding, Verdict
 
+NEEDS_CLUSTER: Final = "the agent needs a running cluster. Try it in a lab: crm lab up"
 _LONGER: Final = "If it only needs longer, advise a longer timeout in the meta-data"
 _HANGS: Final = {
     "start": "let it return as soon as the service answers; start a daemon in the background, with its output closed "

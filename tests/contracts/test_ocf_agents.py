@@ -6,6 +6,7 @@ Sources: the OCF resource agent API 1.1, and the agents' own meta-data. If one o
 from __future__ import annotations
 
 import json
+import shlex
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -40,6 +41,23 @@ AGENTS = {
     "ocf:heartbeat:pgsql": f"pgctl=/usr/lib/postgresql/15/bin/pg_ctl pgdata=/var/lib/postgresql/15/main config={POSTGRESQL} socketdir=/run/postgresql",
     "ocf:pacemaker:Stateful": "",
 }
+OWN = {
+    "Addresses": "addresses=10.9.9.20/24 nic=d0",
+    "Check": "command=true",
+    "Director": "virtual=10.9.9.30:80 real_servers=127.0.0.1:8099",
+    "Dummy": "",
+    "IPaddr": "ip=10.9.9.10 nic=d0 cidr_netmask=24",
+    "Notify": "address=10.9.9.1",
+    "Process": "'command=/bin/sleep 600' directory=/srv/a",
+    "RealServer": "address=10.9.9.40",
+    "ServiceCheck": "check=true",
+    "Stateful": "",
+    "TrackFile": "'files=1 /srv/tracked'",
+    "VRRP": "'instances=id=51 nic=d0 addresses=10.9.9.50'",
+    "VirtualMAC": "vmacs=v0,d0,00:00:5e:00:01:33",
+    "WebServer": "port=8098 address=127.0.0.1",
+}
+"""Vigil's agents that work without a cluster, a router or a guest."""
 
 
 @pytest.fixture(scope="module")
@@ -49,11 +67,24 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SystemdMachine
         yield made
 
 
-@pytest.mark.parametrize("agent", AGENTS)
-def test_a_good_agent_passes(machine: SystemdMachine, agent: str) -> None:
+def faults(machine: SystemdMachine, agent: str, parameters: str) -> dict[str, str]:
+    """Return the warnings for an agent. It must have passed."""
     crm = Path(sys.executable).with_name("crm")
     options = ("--json", "--patience", "25")  # Some stops wait two minutes for a frozen service.
-    ran = machine.run(str(crm), "ra", "test", *options, agent, *AGENTS[agent].split(), check=False)
-    told = json.loads(ran.stdout)
-    assert [rule for rule in told["rules"] if rule["verdict"] == "broken"] == []
+    told = json.loads(
+        machine.run(str(crm), "ra", "test", *options, agent, *shlex.split(parameters), check=False).stdout
+    )
+    assert told["ok"], [rule for rule in told["rules"] if rule["verdict"] != "holds"]
     assert sum(rule["verdict"] == "holds" for rule in told["rules"]) > 8
+    return {rule["rule"]: rule["seen"] for rule in told["rules"] if rule["verdict"] == "warning"}
+
+
+@pytest.mark.parametrize("agent", AGENTS)
+def test_a_good_agent_passes(machine: SystemdMachine, agent: str) -> None:
+    assert not faults(machine, agent, AGENTS[agent]).keys() & {"namesake", "empty-run", "score-renewed", "commands"}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("agent", OWN)
+def test_an_agent_of_vigil_gets_no_warning(machine: SystemdMachine, agent: str) -> None:
+    assert faults(machine, f"ocf:vigil:{agent}", OWN[agent]) == {}

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from conftest import LabCluster, web_service
 
+from agents.paths import AgentPaths
 from agents.workbench.new import Language, Wishes, make
 from crm.lab import cluster
 
@@ -31,7 +32,8 @@ def workers(made: LabCluster, node: str) -> list[str]:
 
 
 def serves(made: LabCluster, node: str) -> bool:
-    primaries = output(made, node, "ls /run/resource-agents/*.promoted; grep -l primary /var/lib/tally*/role")
+    state = AgentPaths.from_environment(made.lab.environment(node)).rsctmp
+    primaries = output(made, node, f"ls {state}/*.promoted; grep -l primary /var/lib/tally*/role")
     return (len(workers(made, node)), len(primaries.split())) == (len(PLAIN), len(PROMOTABLE))
 
 
@@ -64,7 +66,7 @@ def test_each_agent_moves_and_fails_over_after_a_restart(tmp_path: Path, make_la
     before = workers(made, "n2")
     made.crm("n1", "--wait", "maintenance", "on")
     for node in made.lab.nodes:
-        cluster.run(made.lab, node, ["systemctl", "restart", "vigild"], check=True)
+        cluster.run(made.lab, node, ["systemctl", "restart", "vigild"]).check_returncode()
         made.wait_formed()
     made.wait_idle("n1")
     made.crm("n1", "--force", "--wait", "maintenance", "off")

@@ -12,6 +12,7 @@ from test_workbench import agent, crm
 from agents.paths import AgentPaths
 from agents.types import AgentId
 from agents.workbench import bench as benches
+from agents.workbench import mishaps, slow_end
 from agents.workbench.mishaps import Mishaps
 from agents.workbench.report import Verdict
 
@@ -37,6 +38,8 @@ RIGHT = {"start": "ours || launch", "stop": "ours && end", "monitor": "ours || e
 def faults(tmp_path, monkeypatch):
     """Return a function that tests an agent with these parts, and returns the rules that do not hold."""
     monkeypatch.setattr(benches, "SETTLE_S", 0.2)
+    monkeypatch.setattr(slow_end, "DELAY_S", 0.05)
+    monkeypatch.setattr(mishaps, "BRIEF_S", 1.5)
 
     def tried(**parts):
         path = tmp_path / "ocf" / "own" / "it"
@@ -52,7 +55,7 @@ def faults(tmp_path, monkeypatch):
 
         found = asyncio.run(run())
         assert not Path(values["pidfile"]).exists()
-        return {each.rule: each.verdict for each in found if each.verdict is not Verdict.HOLDS}
+        return {each.rule: each.verdict for each in found if each.verdict in (Verdict.BROKEN, Verdict.WARNING)}
 
     return tried
 
@@ -68,7 +71,7 @@ def faults(tmp_path, monkeypatch):
         ({"start": f"ours || {{ {WITH_WORKER}; }}"}, {"stop-frozen": "warning"}),
         ({"monitor": "exists || exit 7"}, {"stale-pid": "warning"}),
         ({"stop": "exists && end"}, {"stale-pid": "warning"}),
-        ({"start": "[ -e $P ] || launch"}, {"start-stale": "warning", "stale-pid": "skipped"}),
+        ({"start": "[ -e $P ] || launch"}, {"start-stale": "warning"}),
         ({"monitor": f"[ -e $OCF_RESKEY_config ] || exit 6; {RIGHT['monitor']}"}, {"probe-without-config": "warning"}),
     ],
     ids=[

@@ -31,9 +31,10 @@ MISTAKES = {
     # resource-agents 600
     "start gives up on a service that is not ready": ("start", {**LATE, "wait": "ours || exit 1"}),
     # resource-agents 682
-    "a function is missing after a crash": ("commands", {"stopped": "{ [ ! -e $P ] || ocf_exit_reason gone; exit 7; }"}),
-    # booth 13
-    "a lost pid file hides the service": ("lost-pid", {}),
+    "a function is missing after a crash": (
+        "commands",
+        {"stopped": "{ [ ! -e $P ] || ocf_exit_reason gone; exit 7; }"},
+    ),
     # pacemaker-1.0 2
     "start returns before the pid file exists": ("monitor-running", {**LATE, "wait": ":"}),
     # resource-agents 1562

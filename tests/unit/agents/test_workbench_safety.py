@@ -58,6 +58,13 @@ def test_a_service_that_may_run_is_left_alone(tmp_path, monkeypatch, monitor, op
     assert not (tmp_path / "touched").exists()
 
 
+@isolated
+@pytest.mark.parametrize("words", ["Folders paths=/run/shop", "Template source=/etc/hosts target=/run/hosts"])
+def test_an_agent_that_needs_a_cluster_is_not_called_broken(tmp_path, words):
+    said = on_own_machine(tmp_path, f"$CRM ra test ocf:vigil:{words}; exit")
+    assert "needs a running cluster" in said and "broken" not in said
+
+
 def test_an_agent_that_cannot_start_passes_in_no_report(tmp_path):
     it = agent(tmp_path, start="echo ocf-exit-reason:no program >&2; exit 5")
     ran = crm(tmp_path, "test", "--json", "--junit", "report.xml", it)
@@ -90,6 +97,13 @@ def test_a_parameter_that_the_test_leaves_out_costs_no_file(tmp_path):
     path.write_text(path.read_text().replace("<actions>", described))
     assert "writes outside HA_RSCTMP" in on_own_machine(tmp_path, "$CRM ra test own/it folder=cache; exit")
     assert (tmp_path / "data/precious").exists()
+
+
+@isolated
+def test_files_that_the_agent_leaves_mounted_in_its_folder_are_kept(tmp_path):
+    agent(tmp_path, start=f'mkdir "$S mount" && mount --bind {tmp_path}/own "$S mount"')
+    assert "1 rules hold" in on_own_machine(tmp_path, "TMPDIR=/run $CRM ra test --sequence start own/it; exit")
+    assert (tmp_path / "own/it").exists()
 
 
 @isolated
