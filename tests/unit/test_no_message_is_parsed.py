@@ -25,7 +25,7 @@ OTHER_PROGRAMS = (
     *("agents/linux_ha.py", "agents/ports.py", "agents/postgresql/server.py", "agents/replicated/complaints.py"),
     *("agents/runner.py", "agents/unit_journal.py", "crm/config/syntax.py", "crm/daemon/containers.py"),
     *("crm/keepalived/dump.py", "crm/policy/replicas/drbd_states.py", "crm/verbs/status/missing_address.py"),
-    *("agents/guests/definition.py remove", "fencing/core.py _has_found_off"),
+    *("agents/guests/definition.py remove", "agents/workbench/bench.py run", "fencing/core.py _has_found_off"),
 )
 """Files that read what other programs say. An exit reason is all that OCF lets any agent tell."""
 NO_MESSAGES = (

@@ -121,7 +121,8 @@ def test(
     as_json: Annotated[bool, typer.Option("--json", help="Print the report as JSON.")] = False,
     strict: Annotated[bool, typer.Option("--strict", help="Warnings count, too.")] = False,
     force: Annotated[
-        bool, typer.Option("--force", help="Test although the cluster has such a resource, or the first probe fails.")
+        bool,
+        typer.Option("--force", "-F", help="Test although the cluster has such a resource, or the first probe fails."),
     ] = False,
     isolation: Annotated[
         bool, typer.Option("--isolation/--no-isolation", help="Whether the agent sees only the processes of the test.")
