@@ -228,7 +228,7 @@ CLUSTER_PROPERTIES: Final = _table(
     ),
     Option("cluster-ipc-limit", NUMBER, "500", "Messages that a slow client may leave unread."),
     Option("enable-acl", BOOLEAN, "false", "Whether access control lists are enforced."),
-    Option("pe-error-series-max", NUMBER, "-1", "Saved inputs of decisions with errors; -1: all."),
+    Option("pe-error-series-max", NUMBER, "5000", "Saved inputs of decisions with errors; -1: all."),
     Option("pe-warn-series-max", NUMBER, "5000", "Saved inputs of decisions with warnings."),
     Option("pe-input-series-max", NUMBER, "4000", "Saved inputs of other decisions."),
     Option("crm-restart-grace", INTERVAL, "20s", "How long the crm of a member may be absent while it is restarted."),
