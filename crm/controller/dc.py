@@ -374,11 +374,17 @@ class Coordinator:
             failed = Record("decision_failed", {"transition": number, "error": graph}, causal.name_of(causes))
             return [failed, *self._resign(now_ms)]
         self.memory.failed_decisions = 0
+        decided = plan(looking.without_looks(graph))
         graph, marks = self._looking.on_decision(self.cib.document, graph, current=self._need is None)
-        return self._mark(marks, causes) + self._use_decision(number, graph, causes, epoch_ms, now_ms)
+        return self._mark(marks, causes) + self._use_decision(number, graph, decided, causes, epoch_ms, now_ms)
 
-    def _use_decision(self, number: int, graph: Graph, causes: Causes, epoch_ms: int, now_ms: int) -> list[Effect]:
-        """Begin the transition of a decision, unless the decision is outdated or its plan has to wait."""
+    def _use_decision(
+        self, number: int, graph: Graph, decided: list[str], causes: Causes, epoch_ms: int, now_ms: int
+    ) -> list[Effect]:
+        """Begin the transition of a decision, unless the decision is outdated or its plan has to wait.
+
+        `decided`: the whole plan of the policy engine, with which `crm cluster upgrade-check` compares.
+        """
         if self._need is not None and self._overtaken < MAX_OVERTAKEN:
             self._overtaken += 1
             self._need_causes = causal.joined(causes, self._need_causes)
@@ -400,7 +406,7 @@ class Coordinator:
         if (key := plan_key(graph)) and not self._rounds.admit(key):
             fields = {"number": number, "plan": plan(graph)}
             return [Record("transition_dropped", fields, causal.name_of(causes)), *self.pump(now_ms)]
-        return self._begin_transition(number, graph, causes, now_ms)
+        return self._begin_transition(number, graph, decided, causes, now_ms)
 
     def _next_transition(self, number: int, graph: Graph, causes: Causes) -> Transition:
         """Return the transition of a graph. It takes over what the present one has not finished."""
@@ -416,10 +422,12 @@ class Coordinator:
         uuid, node_limits = self.memory.uuid, self._node_limits()
         return Transition(graph, number, uuid, limits, causes, absent, node_limits, staying, failing, rivals, leftover)
 
-    def _begin_transition(self, number: int, graph: Graph, causes: Causes, now_ms: int) -> list[Effect]:
+    def _begin_transition(
+        self, number: int, graph: Graph, decided: list[str], causes: Causes, now_ms: int
+    ) -> list[Effect]:
         self.transition = self._next_transition(number, graph, causes)
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
-        record = Record("transition", fields, causal.name_of(causes))
+        record = Record("transition", {**fields, "decided": decided}, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
         for resource in graph.keep_stopped:
             effects += [Record("kept_stopped", {"resource": resource}, causal.name_of(causes)), Disable(resource)]

@@ -97,6 +97,11 @@ def sets(name: str, updates: Iterable[Update]) -> bool:
     return any(isinstance(each, Attributes) and name in each.values for each in updates)
 
 
+def without_looks(graph: Graph) -> Graph:
+    """Return the actions that the policy engine has decided on. The result is for describing, not for running."""
+    return replace(graph, synapses=tuple(each for each in graph.synapses if not _is_look(each.action)))
+
+
 def _is_look(action: Action) -> bool:
     return action.is_probe and action.meta(LOOK) is not None
 

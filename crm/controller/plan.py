@@ -17,6 +17,16 @@ def plan(graph: Graph) -> list[str]:
     """Return the lines of a plan: fencing first, then each resource in the order of the graph, then the number of
     probes.
     """
+    found, probes = parts(graph)
+    if len(found) > MAX_PARTS:
+        found = [*found[:MAX_PARTS], f"{len(found) - MAX_PARTS} more"]
+    if probes:
+        found.append(f"{probes} probe{'s' if probes > 1 else ''}")
+    return found
+
+
+def parts(graph: Graph) -> tuple[list[str], int]:
+    """Return all lines about fencing and resources, and the number of probes."""
     fencing: list[str] = []
     tasks: dict[str, dict[str, list[str]]] = {}
     probes = 0
@@ -30,12 +40,7 @@ def plan(graph: Graph) -> list[str]:
             probes += 1
         elif action.node is not None:
             tasks.setdefault(action.resource.id, {}).setdefault(action.task, []).append(action.node)
-    found = fencing + [part for resource, each in tasks.items() for part in _of_resource(resource, each)]
-    if len(found) > MAX_PARTS:
-        found = [*found[:MAX_PARTS], f"{len(found) - MAX_PARTS} more"]
-    if probes:
-        found.append(f"{probes} probe{'s' if probes > 1 else ''}")
-    return found
+    return fencing + [part for resource, each in tasks.items() for part in _of_resource(resource, each)], probes
 
 
 def _of_resource(resource: str, tasks: dict[str, list[str]]) -> list[str]:

@@ -73,13 +73,13 @@ def upgrade_check(
         asked_s, path = kept[number]
         cib = xml.parse(bz2.decompress(path.read_bytes()))
         next_s = kept[number + 1][0] if number + 1 < len(kept) else None
-        then = records.of(path.name, asked_s, next_s, replay.dc_of(cib))
-        if then is None:
+        result = records.judge(path.name, cib, asked_s, next_s)
+        if result is replay.Verdict.UNKNOWN:
             unknown += 1
-        elif (difference := replay.replay(path.name, cib, asked_s, then)) is None:
+        elif result is replay.Verdict.SAME:
             same += 1
         else:
-            found.append(difference)
+            found.append(result)
         _progress(number - chosen.start + 1, len(chosen))
     for each in found[:MAX_SHOWN]:
         shell.say(f"{time.strftime('%Y-%m-%d %H:%M:%S', time.localtime(each.at_s))} ({each.input})")

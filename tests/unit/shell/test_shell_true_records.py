@@ -26,7 +26,8 @@ def test_each_part_of_a_span_needs_a_number_and_a_unit(span: str) -> None:
 def test_an_input_does_not_get_the_decision_of_another_node() -> None:
     decided = {"event": "transition", "input": "pe-input-1.bz2"}
     records = Records([{**decided, "node": node, "time_ms": at, "plan": [node]} for node, at in (("a", 0), ("b", 900))])
-    assert [records.of("pe-input-1.bz2", 0, None, node) for node in "abc"] == [("a",), ("b",), None]
+    assert [records.of("pe-input-1.bz2", 0, None, node).plan for node in "ab"] == [("a",), ("b",)]
+    assert records.of("pe-input-1.bz2", 0, None, "c") is None
 
 
 def test_the_last_different_reasons_are_kept() -> None:

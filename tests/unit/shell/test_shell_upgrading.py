@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from crm.cib.looks import UNWATCHED
+from crm.cib.xml import ORIGIN
 from crm.controller import graph
 from crm.controller.plan import plan
 from crm.daemon import worker
@@ -46,7 +48,7 @@ def past(tmp_path: Path) -> Path:
             inject.node_fail(cib, "n1")
         cib.set("execution-date", str(at_s))
         (tmp_path / f"pe-input-{number}.bz2").write_bytes(bz2.compress(etree.tostring(cib)))
-        if decided := replay.decide(cib, at_s):
+        if decided := plan(graph.parse(schedule(cib, at_s).to_xml())):
             lines.append(
                 record("transition", at_s, number=number, actions=1, plan=decided, input=f"pe-input-{number}.bz2")
             )
@@ -88,9 +90,9 @@ def test_a_difference_is_shown_with_its_input_and_exits_with_1(past: Path, capsy
 
 def test_a_reused_input_number_does_not_match_the_earlier_decision() -> None:
     records = replay.Records([json.loads(record("transition", NOW, plan=["start web on n1"], input="pe-input-0.bz2"))])
-    assert records.of("pe-input-0.bz2", NOW, None) == ("start web on n1",)
+    assert records.of("pe-input-0.bz2", NOW, None).plan == ("start web on n1",)
     assert records.of("pe-input-0.bz2", NOW - 5000, NOW) is None  # before the records begin
-    assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5060) == ()  # An empty transition leaves no record.
+    assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5060).plan == ()  # An empty transition leaves no record.
     assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5001) is None  # overtaken, perhaps
 
 
@@ -105,4 +107,43 @@ def test_a_replay_has_the_safeguards_of_the_dc() -> None:
     _, text = worker.decide(etree.tostring(cib), NOW, Documents())
     recorded = tuple(plan(graph.parse(text)))
     assert recorded == ("restart web on n1",)
-    assert replay.replay("pe-input-1.bz2", cib, NOW, recorded) is None
+    assert judged(cib, plan=recorded) is replay.Verdict.SAME
+    assert judged(cib, plan=[]) is replay.Verdict.UNKNOWN  # The input shows that the stop is under way.
+
+
+def judged(cib: etree._Element, *earlier: str, **fields: object) -> replay.Verdict | None:
+    """Return the verdict about a record with these fields; None for a difference."""
+    records = replay.Records(map(json.loads, (*earlier, record("transition", NOW, input="i", **fields))))
+    result = records.judge("i", cib, NOW, None)
+    return None if isinstance(result, replay.Difference) else result
+
+
+@pytest.mark.parametrize(
+    ("fields", "left_ago_s", "verdict"),
+    [
+        ({"plan": ["1 probe"]}, 3, replay.Verdict.UNKNOWN),
+        ({"plan": ["1 probe"]}, 3000, None),
+        ({"plan": ["start web on n2", "1 probe"]}, 3, None),
+        ({"plan": ["start web on n1", "2 probes"]}, 3, None),
+        ({"plan": ["1 more", "1 probe"]}, 3000, replay.Verdict.SAME),
+        ({"plan": ["1 probe"], "decided": ["1 probe"]}, 3, None),
+        ({"plan": ["1 probe"], "decided": ["start web on n1", "1 probe"]}, 3, replay.Verdict.SAME),
+    ],
+)
+def test_a_slow_action_excuses_only_what_an_older_record_lacks(fields, left_ago_s, verdict) -> None:
+    cib = etree.fromstring(CIB)
+    inject.node_up(cib, "n1")
+    left = record("transition_end", NOW - left_ago_s, counts={"in flight": 1})
+    assert judged(cib, left, **fields) is verdict
+
+
+def test_the_looks_in_an_older_record_are_no_difference() -> None:
+    cib = etree.fromstring(CIB)
+    inject.node_up(cib, "n1")
+    execute(cib, schedule(cib, NOW), NOW, realistic=True)
+    state = cib.find("status/node_state")
+    state.set("crm-debug-origin", ORIGIN)
+    values = etree.SubElement(etree.SubElement(state, "transient_attributes", id="1"), "instance_attributes", id="s")
+    etree.SubElement(values, "nvpair", id="u", name=UNWATCHED, value="web")
+    verdicts = [judged(cib, plan=each) for each in ([], ["1 probe"], ["2 probes"])]
+    assert verdicts == [replay.Verdict.SAME, replay.Verdict.SAME, None]
