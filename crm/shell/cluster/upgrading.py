@@ -66,7 +66,11 @@ def upgrade_check(
 
     shell = shell_of(context)
     records = replay.Records(_events(shell, tuple(events or ())))
-    kept = _dated(folder or policy_inputs.folder(shell))
+    inputs = folder or policy_inputs.folder(shell)
+    if folder is None and os.access(inputs.parent, os.X_OK) and not inputs.exists():
+        shell.say("nothing to check: this node has stored no decisions; they are on the nodes that were the DC")
+        return
+    kept = _dated(inputs)
     found, same, unknown = [], 0, 0
     chosen = range(max(0, len(kept) - last), len(kept))
     for number in chosen:

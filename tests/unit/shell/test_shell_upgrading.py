@@ -77,6 +77,13 @@ def test_the_same_engine_decides_the_same(past: Path, capsys: pytest.CaptureFixt
     assert capsys.readouterr().out == "3 decisions taken again: none would differ\n"
 
 
+def test_a_node_that_was_never_the_dc_has_no_difference(past: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("crm.shell.records.policy_inputs.folder", lambda _: past / "pengine")
+    words = ["cluster", "upgrade-check", "--events", str(past / "events")]
+    assert crm(words, Shell()) == 0
+    assert crm([*words, "--inputs", str(past / "mistyped")], Shell()) == 1
+
+
 def test_a_difference_is_shown_with_its_input_and_exits_with_1(past: Path, capsys: pytest.CaptureFixture[str]) -> None:
     text = (past / "events").read_text()
     assert "start web on n1" in text
