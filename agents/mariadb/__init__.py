@@ -14,6 +14,8 @@
 | `keeper`, `instance`, `primary`, `standby` | the round that carries the rules out, and its work in each role |
 | `promotion`, `events` | a promotion, and the scheduled events after it |
 | `relay`, `backlog` | the relay log through a restart, and its replay |
+| `errant`, `harmless`, `binlog` | statements that clients log on a standby |
+| `plugins` | the plugins that a standby needs for the replication |
 | `watch`, `probe`, `disks`, `errand` | whether the primary takes writes |
 | `tables` | the tables without transactions |
 | `entrance` | a connection for a standby when all are in use |

@@ -53,6 +53,8 @@ class Life(NamedTuple):
     """It was promoted, and has yet to adopt that."""
     limits: tuple[int, ...] = ()
     """The site's `max_connections`, and the value to which the keeper has raised it."""
+    retired: tuple[int, ...] = ()
+    """The range of the numbers of binary logs that the keeper has taken out of the server's index (`binlog`)."""
 
     def without_relay_log(self) -> Life:
         return self._replace(threads=(), relay="", relayed=None)
@@ -96,6 +98,8 @@ class Pulse(NamedTuple):
     has_tls: bool | None = None
     events: tuple[str, ...] | None = None
     """See `events`. A primary goes on telling it after its demotion."""
+    plugins: tuple[str, ...] = ()
+    """See `plugins`. It is told only while a standby does not follow."""
 
     def invites(self, node: str) -> bool:
         return self.starving or node in self.invited

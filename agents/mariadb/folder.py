@@ -49,6 +49,11 @@ class Folder(Notebook):
         past = self.notes.past
         return bool(self.life.terms) and self.life.sealed is None and not (past.led or past.restoring)
 
+    def only_follows(self) -> bool:
+        """Return whether this is a standby of the cluster, in whose history its own `server_id` has no place."""
+        past, life = self.notes.past, self.life
+        return bool(self.notes.era) and not (past.led or past.outside or past.restoring or life.server_id in life.terms)
+
     def is_replaced(self) -> bool:
         """Return whether these are not the data that the agent has last started. No backup tool copies the stamp."""
         node, _, starts = read(self._stamp).partition(" ")

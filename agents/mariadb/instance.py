@@ -8,6 +8,7 @@ from typing import Final
 
 from agents.mariadb import facts, gtids, settings
 from agents.mariadb.copying import Copying
+from agents.mariadb.errant import Errant
 from agents.mariadb.facts import Life, Pulse
 from agents.mariadb.folder import position_of
 from agents.mariadb.server import Server
@@ -39,6 +40,7 @@ class Instance:
         self.copying = Copying(server)
         self.wants_copy = False
         self._server = server
+        self._errant = Errant(server)
         self._folder = server.folder
         self._me = server.given.node
         self._should_run = bool(server.processes())
@@ -74,16 +76,16 @@ class Instance:
     def _forget_server(self) -> None:
         self.seen, self.failure, self.standby, self._starting_until_s = None, "", Standby(self._server), 0
         self.is_promoted = self._should_run = self._has_answered = self._demoted = self._logs_all = False
-        self._surplus = Surplus.UNKNOWN
+        self._surplus, self._errant = Surplus.UNKNOWN, Errant(self._server)
 
     # --- looking
 
-    def look(self) -> None:
+    def look(self, *, maintenance: bool) -> None:
         self.seen, self.failure, self.lowered = None, self._refusal, {}
         self.copying.advance()
         try:
             if self._should_run:
-                self.seen = self._see()
+                self.seen = self._see(maintenance)
             elif not self.copying.doing:
                 self._examine_files()
                 self._server.disks.look(self._server.options.binary_log)
@@ -91,7 +93,7 @@ class Instance:
             self.failure = str(error)
             self._server.disconnect()
 
-    def _see(self) -> Seen | None:
+    def _see(self, maintenance: bool) -> Seen | None:
         server = self._server
         try:
             seen = server.look()
@@ -111,7 +113,9 @@ class Instance:
             raise AgentFailure(f"the database in {self._folder.path} has vanished")
         if not self._has_answered and (note := self._folder.backup_note()):
             position = self._folder.life.copied or gtids.text_of(position_of(note))
-            if position and not seen.values["gtid_binlog_state"]:
+            if seen.errant:  # A client was faster than the keeper, so the server refuses the position.
+                self._folder.note_past(self._folder.notes.past._replace(outside=True))
+            elif position and not seen.values["gtid_binlog_state"]:
                 server.set(gtid_binlog_state=repr(position))
                 server.set(gtid_slave_pos=repr(position))
                 seen = server.look()
@@ -120,6 +124,7 @@ class Instance:
         self.lowered = settings.lowered(seen.values, promoted=self.is_promoted)
         server.disks.look(seen.values["log_bin_basename"], seen.values["tmpdir"])
         if not self.is_promoted:
+            seen = self._errant.settle(seen, maintenance=maintenance)
             self._examine_standby(seen)
         return seen
 
@@ -176,7 +181,7 @@ class Instance:
         drained = not standby.has_backlog(seen)
         stalled = not seen.applies and seen.replica.get("Last_SQL_Errno", "0") != "0"
         self.copy = copy._replace(
-            position=facts.position(seen.applied) if standby.knows_end(seen) else None,
+            position=facts.position(seen.applied) if standby.knows_end(seen) and not seen.errant else None,
             received=seen.received,
             streaming=standby.streaming,
             stalled=stalled,
@@ -235,6 +240,10 @@ class Instance:
                 self.start(known)
             if runnable:
                 return
+        if self.seen and self.seen.errant:
+            if known.source is None and not maintenance:  # A client's lock must not hold up the failover.
+                self._server.session.end_clients()
+            return
         self.standby.hear(lead, known.source.position.lsn if known.source else None)
         if self.seen and (known.source is None or (repair and not self.standby.kills_server)) and not maintenance:
             self.standby.apply(self.seen)

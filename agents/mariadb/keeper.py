@@ -12,14 +12,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.mariadb import disks, events, facts, settings
+from agents.mariadb import binlog, disks, events, facts, settings
 from agents.mariadb.facts import Pulse
 from agents.mariadb.instance import Instance
 from agents.mariadb.parameters import Parameters
 from agents.mariadb.primary import Primary
 from agents.mariadb.promotion import Promotion
 from agents.mariadb.server import CLOSE_S, Server
-from agents.mariadb.session import Session, SqlError
+from agents.mariadb.session import Seen, Session, SqlError
 from agents.measurement import Measurement
 from agents.replicated import record as names
 from agents.replicated import rules
@@ -34,6 +34,8 @@ from agents.sdk import AgentFailure, NotInstalled, State
 
 ACCOUNTS_S: Final = 2.0
 """Time between two looks at the agent's accounts."""
+EXPIRY_S: Final = 3600.0
+"""Time between two looks at the age of retired binary logs."""
 
 
 class Keeper(Keeping):
@@ -50,7 +52,7 @@ class Keeper(Keeping):
         self._promotion = Promotion(server, cluster, self._instance)
         self._aim: int | None = None
         self._sight = "", 0.0
-        self._accounts_s = 0.0
+        self._accounts_s = self._expiry_s = 0.0
 
     def _watched(self) -> Session | None:
         connection = self._server.connection
@@ -66,10 +68,12 @@ class Keeper(Keeping):
             self._give_verdict()
 
     def _look(self) -> tuple[View, Knowledge]:
+        view = None
         try:
             view = self._cluster.view()
         finally:
-            self._instance.look()  # It comes second, so that no answer is older than its question.
+            # It comes second, so that no answer is older than its question.
+            self._instance.look(maintenance=view is None or view.maintenance)
         known = self._learn(view)
         if known.record and known.record.primary == self._me and not self._instance.is_promoted:
             known = known._replace(source=None)  # That is its own report from before the demotion.
@@ -100,7 +104,13 @@ class Keeper(Keeping):
             self._accounts_s = time.monotonic()
             with suppress(SqlError):  # A backup may hold a lock.
                 self._server.keep_accounts()
+            self._expire_logs(instance.seen)
         self._open_checks()
+
+    def _expire_logs(self, seen: Seen) -> None:
+        if self._folder.life.retired and time.monotonic() > self._expiry_s:
+            self._expiry_s = time.monotonic() + EXPIRY_S
+            binlog.expire(self._server.session, self._folder, Path(seen.values["log_bin_basename"]))
 
     def _follow(self, view: View, known: Knowledge, chosen: bool) -> None:
         instance, seen, lead = self._instance, self._instance.seen, self._lead
@@ -274,6 +284,9 @@ class Keeper(Keeping):
             if instance.is_started:
                 raise Replaying("MariaDB is starting")
             raise NotNow(instance.no_room or "MariaDB is still shutting down")
+        if seen.errant:
+            self._server.session.end_clients()
+            raise NotNow(instance.standby.problem)
         if rules.must_replay(instance.copy, chosen=chosen):
             standby = instance.standby
             instance.keep_settings(seen)  # This may go on for hours.

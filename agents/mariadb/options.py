@@ -65,6 +65,10 @@ class Options:
         return "".join(re.findall(r" Ver (\d+\.\d+)", self._ask("mariadbd", "--version")))
 
     @property
+    def release(self) -> tuple[int, ...]:
+        return tuple(map(int, re.findall(r"\d+", self.version)))
+
+    @property
     def datadir(self) -> Path:
         return Path(self.values.get("datadir", "/var/lib/mysql"))
 
@@ -84,7 +88,7 @@ class Options:
     def problems(self, datadir: Path) -> Iterator[str]:
         for name in PACKAGES:
             self.program(name)
-        if tuple(map(int, re.findall(r"\d+", self.version))) < OLDEST_VERSION:
+        if self.release < OLDEST_VERSION:
             yield f"it has MariaDB {self.version}; expected {'.'.join(map(str, OLDEST_VERSION))} or newer"
         for name, value in self.values.items():
             if _FILTER.fullmatch(name) or (name in ("wsrep_on", "skip_networking") and self.is_on(name)):

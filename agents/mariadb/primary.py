@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final
 
-from agents.mariadb import confirming, entrance, facts, gtids, settings
+from agents.mariadb import confirming, entrance, facts, gtids, plugins, settings
 from agents.mariadb.copying import Donor
 from agents.mariadb.facts import Pulse
 from agents.mariadb.receipts import Commits, Receipts
@@ -159,6 +159,7 @@ class Primary:
             answered=tuple(sorted(each.question for each in pulses.values() if each.question)),
             fragile=self._server.folder.life.fragile,
             has_tls=seen.values["have_ssl"] == "YES",
+            plugins=plugins.installed(self._server) if pulses.keys() - following.keys() else (),
         )
         senders = [each.user for each in seen.threads if each.command == "Binlog Dump"]
         self.foreign = len(senders) >= _confirmers(seen) > senders.count(REPLICATION)

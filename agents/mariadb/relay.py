@@ -4,8 +4,8 @@ Theory of operation. With GTIDs, MariaDB discards the relay log when its replica
 them it does not. So the keeper finds the first transaction that the copy lacks, and starts only the SQL thread there.
 
 The log is intact if it has all that the standby has confirmed. That needs two proofs. A mark shows that nobody has had
-the server discard it. And either it was flushed, or the machine has not restarted. Any other log is applied, too, but
-does not entitle the copy.
+the server discard it. And either it was flushed, or the machine has not restarted. A stop flushes it, and with
+`sync_relay_log=1` the server does so before it confirms. Any other log is applied, too, but does not entitle the copy.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ READ_S: Final = 0.3
 _EVENTS: Final = "SHOW RELAYLOG EVENTS IN %s FROM %s LIMIT %s"
 _UNREADABLE: Final = 1220
 """The error that ends the list at an event which cannot be read."""
-_FIRST_OFFSET: Final = 4
+FIRST_OFFSET: Final = 4
 _HEADER_BYTES: Final = 19
 _LENGTH: Final = slice(9, 13)
 """The place of an event's length in its header. It is not encrypted."""
@@ -45,13 +45,16 @@ class RelayLog:
         self._datadir = datadir
 
     def files(self) -> list[Path]:
-        return sorted(self._datadir.glob(f"{NAME}.[0-9]*"), key=_number)
+        return sorted(self._datadir.glob(f"{NAME}.[0-9]*"), key=number_of)
 
-    def marked(self, life: Life) -> Life:
-        """Return the notes for a log that is intact now."""
+    def marked(self, life: Life, *, synced: bool = False) -> Life:
+        """Return the notes for a log that is intact now. `synced`: the server flushes each event that it receives."""
         for file in reversed(self.files()):
             if identity := _identity(file):
-                return life._replace(relay=f"{file.name} {identity}", boot=_boot())
+                new = life._replace(relay=f"{file.name} {identity}", boot=FLUSHED if synced else _boot())
+                if synced and (life.boot != FLUSHED or not life.relay):
+                    self.flush()  # Earlier events may have arrived without that setting.
+                return new
         return life
 
     def is_intact(self, life: Life) -> bool:
@@ -60,7 +63,7 @@ class RelayLog:
         found = self.files()
         if not (name and found and life.boot in (FLUSHED, _boot())):
             return False
-        return _identity(self._datadir / name) == identity or _number(found[0]) > _number(Path(name))
+        return _identity(self._datadir / name) == identity or number_of(found[0]) > number_of(Path(name))
 
     def flush(self) -> None:
         for each in (*self.files(), self._datadir):
@@ -73,7 +76,7 @@ class RelayLog:
 
     def prepare_start(self, *, keep: bool) -> None:
         """Remove the server's own notes about the log, which a crash may have torn. Remove the log unless `keep`."""
-        kept = [each for each in self.files() if keep and each.stat().st_size > _FIRST_OFFSET + _HEADER_BYTES]
+        kept = [each for each in self.files() if keep and each.stat().st_size > FIRST_OFFSET + _HEADER_BYTES]
         for each in set(self._datadir.glob(f"{NAME}.*")).difference(kept):
             each.unlink()
         if kept:
@@ -117,9 +120,9 @@ class Replay:
 
     def _read(self, session: Session) -> Iterator[None]:
         if found := self._log.files():
-            _point_at(session, found[0].name, _FIRST_OFFSET)  # The server shows only a log that it has opened.
+            _point_at(session, found[0].name, FIRST_OFFSET)  # The server shows only a log that it has opened.
         for file in found:
-            offset, more = _FIRST_OFFSET, True
+            offset, more = FIRST_OFFSET, True
             while more:
                 last, count = 0, 0
                 try:
@@ -129,11 +132,11 @@ class Replay:
                 except SqlError as error:
                     if error.number != _UNREADABLE:
                         raise
-                offset = last + _length(file, last) if count else offset
+                offset = last + event_bytes(file, last) if count else offset
                 more = count == PAGE_EVENTS
                 yield
             size = file.stat().st_size
-            if offset + _HEADER_BYTES <= size and offset + _length(file, offset) <= size:
+            if offset + _HEADER_BYTES <= size and offset + event_bytes(file, offset) <= size:
                 self.is_sound = False  # A crash tears only the last event.
                 return
 
@@ -155,11 +158,11 @@ def _boot() -> str:
         return f"{files.read(Path('/proc/sys/kernel/random/boot_id')).strip()}:{began}"
 
 
-def _number(file: Path) -> int:
+def number_of(file: Path) -> int:
     return int(file.suffix[1:]) if file.suffix[1:].isdecimal() else 0
 
 
-def _length(file: Path, offset: int) -> int:
+def event_bytes(file: Path, offset: int) -> int:
     with file.open("rb") as log:
         log.seek(offset)
         return int.from_bytes(log.read(_HEADER_BYTES)[_LENGTH], "little")
@@ -168,6 +171,6 @@ def _length(file: Path, offset: int) -> int:
 def _identity(file: Path) -> str:
     """Return the inode and the time in the first event; empty if the file is gone or has no event yet."""
     with suppress(FileNotFoundError), file.open("rb") as log:
-        if len(head := log.read(_FIRST_OFFSET + 4)) == _FIRST_OFFSET + 4:
-            return f"{os.fstat(log.fileno()).st_ino}:{head[_FIRST_OFFSET:].hex()}"
+        if len(head := log.read(FIRST_OFFSET + 4)) == FIRST_OFFSET + 4:
+            return f"{os.fstat(log.fileno()).st_ino}:{head[FIRST_OFFSET:].hex()}"
     return ""

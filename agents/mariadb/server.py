@@ -21,7 +21,7 @@ from agents.mariadb.options import Options
 from agents.mariadb.parameters import Parameters
 from agents.mariadb.relay import FLUSHED, RelayLog
 from agents.mariadb.session import KEEPER, REPLICATION, SET_UP, TOO_MANY_CONNECTIONS, Seen, Session, SqlError
-from agents.mariadb.settings import DURABLE, MARKED_EVENTS, WAITING
+from agents.mariadb.settings import DURABLE, MARKED_EVENTS, WAITING, log_limits
 from agents.replicated import files
 from agents.replicated.account import Account, privileged
 from agents.sdk import AgentFailure
@@ -127,6 +127,7 @@ class Server:
         first = given.notes_dir / "start.sql"
         files.write(first, ";\n".join((SET_UP, *self._account_statements(), theirs)))
         values = _FIXED | {
+            **log_limits(options.values, options.release),
             "datadir": folder.path,
             "socket": socket,
             "pid_file": given.notes_dir / "server.pid",
@@ -154,7 +155,7 @@ class Server:
             time.sleep(5 * LOOK_S if within_s else LOOK_S)
         self.disconnect()
         with suppress(AgentFailure, OSError):  # A stop must not fail.
-            if self.folder.life.boot != FLUSHED and self.relay_log.is_intact(self.folder.life):
+            if self.relay_log.is_intact(self.folder.life):
                 self.relay_log.flush()
                 self.folder.note_life(self.folder.life._replace(boot=FLUSHED))
 
@@ -280,7 +281,14 @@ class Server:
             seen = self.session.look()
         life = self.folder.life
         values = seen.values if life.inherited is None else {**seen.values, "gtid_slave_pos": life.inherited}
-        return seen._replace(values=values, relayed=life.relayed)
+        seen = seen._replace(values=values, relayed=life.relayed)
+        return seen.without_own() if self.folder.only_follows() and self.is_ours(seen) else seen
+
+    def resume_replay(self) -> None:
+        """Start the SQL thread beside the other one. Alone it would discard the relay log."""
+        seen = self.look()
+        if seen.ids("Slave_IO") and not seen.errant:  # A start would erase the error by which `errant` judges.
+            self.session.query("START SLAVE SQL_THREAD")
 
     def position_of_backup(self, said: str) -> str:
         """Return the position of a backup, from the output of mariadb-backup; empty if it cannot be found.

@@ -30,9 +30,12 @@ _VARIABLES: Final = (
     "server_id read_only gtid_slave_pos gtid_binlog_pos gtid_binlog_state gtid_strict_mode sync_binlog "
     "innodb_flush_log_at_trx_commit rpl_semi_sync_master_timeout rpl_semi_sync_master_wait_point "
     "rpl_semi_sync_master_wait_no_slave rpl_semi_sync_slave_enabled binlog_format replicate_events_marked_for_skip "
-    "event_scheduler max_connections slave_parallel_threads gtid_current_pos log_bin_basename tmpdir have_ssl"
+    "event_scheduler max_connections slave_parallel_threads gtid_current_pos log_bin_basename tmpdir have_ssl "
+    "sync_relay_log"
 )
-_COUNTERS: Final = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Rpl_semi_sync_master|Threads_connected)'"
+_COUNTERS: Final = (
+    "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Rpl_semi_sync_master|Threads_connected|Binlog_snapshot)'"
+)
 _THREADS: Final = "SELECT Id, User, Host, Command, State, Time FROM information_schema.processlist"
 _IDLE: Final = ("Slave has read all relay log", "Waiting for work from SQL thread")
 """The beginnings of the states in which a thread has nothing to apply."""
@@ -56,13 +59,28 @@ class Thread(NamedTuple):
 class Seen(NamedTuple):
     """The server at one moment. `values`: variables and counters. `replica`: the row of SHOW SLAVE STATUS, if any.
 
-    `relayed`: see `Life`.
+    `relayed`: see `Life`. `errant`: the last GTIDs that clients have logged on a standby. `values` lacks them.
     """
 
     values: Mapping[str, str]
     replica: Mapping[str, str]
     threads: tuple[Thread, ...]
     relayed: str | None = None
+    errant: Gtids = ()
+
+    def without_own(self) -> Seen:
+        """Return the look with the GTIDs of the server's own id moved to `errant`."""
+        state = gtids.parse(self.values["gtid_binlog_state"])
+        own = tuple(each for each in state if each.server == int(self.values["server_id"]))
+        if not own:
+            return self
+        rest = [each for each in state if each not in own]
+        logged = {"gtid_binlog_state": gtids.text_of(rest), "gtid_binlog_pos": gtids.text_of(gtids.newest(rest))}
+        return self._replace(values={**self.values, **logged}, errant=own)
+
+    @property
+    def end_of_log(self) -> tuple[str, int]:
+        return self.values["Binlog_snapshot_file"], int(self.values["Binlog_snapshot_position"])
 
     def is_on(self, name: str) -> bool:
         return self.values[name] not in ("0", "OFF")

@@ -21,6 +21,19 @@ _DYNAMIC_FILTERS: Final = ("Do_DB", "Ignore_DB", "Do_Table", "Ignore_Table", "Wi
 _REPLICA_FILTERS: Final = (*_DYNAMIC_FILTERS, "Rewrite_DB", "Ignore_Server_Ids", "Do_Domain_Ids", "Ignore_Domain_Ids")
 UNFILTERED: Final = {MARKED_EVENTS: "REPLICATE", **{f"replicate_{name.lower()}": "''" for name in _DYNAMIC_FILTERS}}
 """A standby sets these before it connects."""
+LOG_DAYS: Final = 10
+"""The age at which binary logs expire, unless the site has chosen a limit. Debian's option files have the same."""
+_LOG_LIMITS: Final = ("expire_log", "binlog_expire", "max_binlog_total", "binlog_space")
+"""The beginnings of the options that limit the binary log. The server accepts shortened names."""
+_READERS: Final = "slave_connections_needed_for_purge"
+
+
+def log_limits(options: Mapping[str, str], release: tuple[int, ...]) -> dict[str, int]:
+    """Return what the option files lack for a binary log that does not grow for ever."""
+    limits = {} if any(name.startswith(_LOG_LIMITS) for name in options) else {"expire_logs_days": LOG_DAYS}
+    if release >= (11, 4) and _READERS not in options:
+        limits[_READERS] = 0  # With the default of 1, nothing expires on a standby, because no replica reads its log.
+    return limits
 
 
 def durable(*, promoted: bool) -> Mapping[str, str]:

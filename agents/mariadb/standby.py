@@ -15,7 +15,7 @@ import os
 import time
 from typing import Final
 
-from agents.mariadb import gtids, settings, tls
+from agents.mariadb import errant, gtids, plugins, settings, tls
 from agents.mariadb.facts import Pulse
 from agents.mariadb.relay import Replay
 from agents.mariadb.server import Server
@@ -84,7 +84,9 @@ class Standby:
         self._question = "" if whole or not self.source else self._question or os.urandom(6).hex()
         self._see_pause(seen, now_s)
         receives = seen.receives or now_s < self._switched_s + RETRY_S
-        self.streaming = bool(self.source) and receives and (seen.applies or self._pause is not None)
+        self.streaming = (
+            bool(self.source) and receives and (seen.applies or self._pause is not None or bool(seen.errant))
+        )
         self.lagging = not self._pace.fit(now_s, seen.received, {"": seen.applied}, [""])
         self.spoilt |= bool(seen.replicators and settings.replica_filters(seen.values, replica))
         self.refused = not seen.receives and replica.get("Last_IO_Errno") == str(TOO_MANY_CONNECTIONS)
@@ -95,12 +97,14 @@ class Standby:
         # The rest of the text can have the values of a row.
         self.problem = "" if self.streaming else error.partition("; ")[0].partition(" Query: ")[0][:300]
         self.problem = self.problem or (Hold.PAUSE if self.paused else self.progress if self.lagging else "")
+        if seen.errant:
+            self.problem = errant.WAITS
 
     def _note_wholeness(self, seen: Seen) -> None:
         life, log = self._folder.life, self._server.relay_log
         caught_up = self._answer is not None and seen.applied >= self._answer
         if caught_up or set(life.threads) & set(seen.replicators):
-            life = log.marked(life._replace(threads=seen.replicators))
+            life = log.marked(life._replace(threads=seen.replicators), synced=seen.values["sync_relay_log"] == "1")
         elif log.is_intact(life) and not (seen.replicators and seen.uses_gtids):
             life = log.marked(life._replace(threads=()))._replace(boot=life.boot)
         else:
@@ -167,11 +171,11 @@ class Standby:
         if self.source == lead.server_id and (self.streaming or connects) and not _is_torn(seen):
             self._leaving = None
             if due and not (seen.applies or self.paused):
-                self._count_error(seen)
+                self._count_error(seen, lead)
                 self._tried_s = time.monotonic()
-                self._resume()
+                self._server.resume_replay()
         elif (due or self.source not in (0, lead.server_id)) and self._leave(seen, lead):
-            self._count_error(seen)
+            self._count_error(seen, lead)
             self.attach(node, address, lead.server_id, confirming=lead.invites(self._server.given.node))
 
     def _leave(self, seen: Seen, lead: Pulse) -> bool:
@@ -194,9 +198,11 @@ class Standby:
             return False
         return True
 
-    def _count_error(self, seen: Seen) -> None:
+    def _count_error(self, seen: Seen, lead: Pulse) -> None:
         unfitting = seen.replica.get("Last_SQL_Errno", "0") not in _PASSING and not self._server.disks.vital
-        if unfitting or seen.replica.get("Last_IO_Errno") == _NO_LOG:
+        if unfitting and plugins.install(self._server, lead.plugins):
+            self._errors = 0, 0
+        elif unfitting or seen.replica.get("Last_IO_Errno") == _NO_LOG:
             self._errors = seen.applied, self._errors[1] + 1 if self._errors[0] == seen.applied else 1
             if self._errors[1] >= MAX_ERRORS:
                 self.stranded, self.spoilt = True, unfitting
@@ -208,7 +214,7 @@ class Standby:
         self._tried_s = time.monotonic()
         session.query("STOP SLAVE IO_THREAD")
         seen = server.look()
-        if self.has_backlog(seen) and not self._leaving:
+        if seen.errant or (self.has_backlog(seen) and not self._leaving):
             return  # More has arrived since the last look.
         server.seal(seen)
         session.query("STOP SLAVE")
@@ -257,14 +263,14 @@ class Standby:
 
     def apply(self, seen: Seen, *, urgent: bool = False) -> None:
         """Have the server apply what is left in its relay log. `urgent`: even if a client has paused that."""
-        if seen.applies or not self.has_backlog(seen) or (self.paused and not urgent):
+        if seen.applies or seen.errant or not self.has_backlog(seen) or (self.paused and not urgent):
             self._replay = None
             return
         if self._replay is None and time.monotonic() < self._applied_s + RETRY_S:
             return
         self._applied_s = time.monotonic()
         if seen.replicators:
-            self._resume()
+            self._server.resume_replay()
             return
         folder, session = self._folder, self._server.session
         replay, self._replay = self._replay, None  # After an error it begins again.
@@ -279,11 +285,6 @@ class Standby:
         self._server.set(slave_parallel_threads=0)  # A worker crashes the server if it knows no file of the primary.
         if replay.begin(session):
             self._server.log(f"applying the relay log up to {life.relayed}")
-
-    def _resume(self) -> None:
-        """Start the SQL thread beside the other one. Alone it would discard the relay log."""
-        if self._server.look().ids("Slave_IO"):
-            self._server.session.query("START SLAVE SQL_THREAD")
 
     def hurry(self, seen: Seen) -> None:
         """End whatever keeps the server from applying its relay log."""

@@ -5,16 +5,19 @@ from __future__ import annotations
 import signal
 import socket
 import subprocess
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager, closing, suppress
+from pathlib import Path
 
 import bare_postgresql
+import pymysql
 from bare_postgresql import Members
 
 from agents.mariadb.keeper import Keeper
 from agents.mariadb.parameters import Parameters
 from agents.mariadb.relay import FLUSHED
 from agents.mariadb.server import Server
-from agents.replicated import sight
+from agents.replicated import facts, sight
+from agents.replicated.facts import Report
 from agents.replicated.sight import Sight
 
 CONFIGURATION = """[client-server]
@@ -110,3 +113,29 @@ class Group(bare_postgresql.Group):
 
 def group_of(size: int = 2, **parameters: str) -> AbstractContextManager[Group]:
     return bare_postgresql.group_of(size, Group, **parameters)
+
+
+def kept(node):
+    return [each for each in map(Path, node.server.folder.notes.kept) if each.exists()]
+
+
+def copies(group):
+    return sum(node.log.count("vigil: copy from") for node in group)
+
+
+def session(node, user="root"):
+    return closing(
+        pymysql.connect(unix_socket=str(node.home / "socket"), user=user, autocommit=True, ssl_disabled=True)
+    )
+
+
+def write_unseen(group, count=1):
+    rows = range(group.rows + 1, group.rows + count + 1)
+    group.roles[0].sql(";".join(f"INSERT INTO app.t VALUES ({each})" for each in rows), unseen=True)
+    group.rows += count
+
+
+def halt(node, how):
+    """End an instance on a node that stays in the cluster. So it knows that it has missed no record."""
+    how()
+    node.attributes["db-report"] = facts.text_of(Report(node.group.record, informed=True))

@@ -2,15 +2,12 @@
 
 import shutil
 import subprocess
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pymysql
 import pytest
-from bare_mariadb import group_of
-
-from agents.replicated import facts
-from agents.replicated.facts import Report
+from bare_mariadb import copies, group_of, halt, kept, session, write_unseen
 
 pytestmark = [
     pytest.mark.integration,
@@ -40,32 +37,6 @@ def pair(shared):
     for node in shared:
         for folder in kept(node):
             shutil.rmtree(folder)
-
-
-def kept(node):
-    return [each for each in map(Path, node.server.folder.notes.kept) if each.exists()]
-
-
-def copies(group):
-    return sum(node.log.count("vigil: copy from") for node in group)
-
-
-def session(node, user="root"):
-    return closing(
-        pymysql.connect(unix_socket=str(node.home / "socket"), user=user, autocommit=True, ssl_disabled=True)
-    )
-
-
-def write_unseen(group, count=1):
-    rows = range(group.rows + 1, group.rows + count + 1)
-    group.roles[0].sql(";".join(f"INSERT INTO app.t VALUES ({each})" for each in rows), unseen=True)
-    group.rows += count
-
-
-def halt(node, how):
-    """End an instance on a node that stays in the cluster. So it knows that it has missed no record."""
-    how()
-    node.attributes["db-report"] = facts.text_of(Report(node.group.record, informed=True))
 
 
 def hold_replay(primary, node):
