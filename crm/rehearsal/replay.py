@@ -74,7 +74,7 @@ class Records:
     def __init__(self, events: Iterable[Mapping[str, Any]]) -> None:
         events = list(events)
         self._ends = [
-            (float(each["time_ms"]) / 1000, State.FLYING in (each.get("counts") or ()))
+            (float(each["time_ms"]) / 1000, each.get("counts", {}).get(State.FLYING, 0) > 0)
             for each in events
             if each.get("event") == "transition_end"
         ]
