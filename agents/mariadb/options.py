@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
+from agents.conditions.obstacle import Cause
 from agents.replicated.files import read, write
 from agents.sdk import NotInstalled
 
@@ -89,12 +90,14 @@ class Options:
         for name in PACKAGES:
             self.program(name)
         if self.release < OLDEST_VERSION:
-            yield f"it has MariaDB {self.version}; expected {'.'.join(map(str, OLDEST_VERSION))} or newer"
+            yield Cause(
+                f"it has MariaDB {self.version}; expected {'.'.join(map(str, OLDEST_VERSION))} or newer", "version"
+            )
         for name, value in self.values.items():
             if _FILTER.fullmatch(name) or (name in ("wsrep_on", "skip_networking") and self.is_on(name)):
-                yield f"its configuration has {name}, which prevents a complete copy; remove it"
+                yield Cause(f"its configuration has {name}, which prevents a complete copy; remove it", name)
             elif name in _FOLDERS and (datadir / value).resolve() != datadir.resolve():
-                yield f"its {name} is {value}; expected all data in {datadir}"
+                yield Cause(f"its {name} is {value}; expected all data in {datadir}", name)
 
     def check(self, datadir: Path) -> None:
         if problems := list(self.problems(datadir)):

@@ -78,7 +78,7 @@ def started_at_boot(*units: str) -> Iterator[condition.Obstacle]:
     states = (dict(line.partition("=")[::2] for line in block.splitlines()) for block in shown.split("\n\n"))
     for name in sorted({each["Id"] for each in states if each.get("UnitFileState") == "enabled"}):
         cause = f"systemd starts {name} at boot, without the cluster"
-        yield condition.Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {name}")
+        yield condition.Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {name}", item=name)
 
 
 def reach(node: str, port: str) -> None:

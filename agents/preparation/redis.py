@@ -16,7 +16,7 @@ from typing import Final
 
 from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
-from agents.conditions.obstacle import Unmet
+from agents.conditions.obstacle import Cause, Unmet
 from agents.preparation import redis_log
 from agents.preparation.job import Found, Job, Obstacle
 from agents.preparation.machine import ENABLED_UNITS, Server, need, reach, run, started_at_boot
@@ -138,9 +138,11 @@ def inspect(job: Job) -> Found:
 
 def _wrong_settings(own: Mapping[str, str], file: Path) -> Iterator[str]:
     if not _PLAIN.fullmatch(own.get("requirepass", "")):
-        yield f"the agent cannot read requirepass of {file}; expected no space, quote or backslash"
+        yield Cause(
+            f"the agent cannot read requirepass of {file}; expected no space, quote or backslash", "requirepass"
+        )
     if own.get("cluster-enabled") == "yes":
-        yield f"{file} enables Redis Cluster, which has a failover of its own"
+        yield Cause(f"{file} enables Redis Cluster, which has a failover of its own", "cluster-enabled")
 
 
 def lasting(parameters: Mapping[str, str]) -> Result:
