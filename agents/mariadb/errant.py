@@ -86,6 +86,8 @@ class Errant:
                 return
             if seen.position != gtids.newest(gtids.parse(seen.values["gtid_slave_pos"])):
                 raise _Doubt("the log has further transactions that were not replicated")
+            if self._review.is_overtaken(seen.position):
+                raise _Doubt("the replication has gone on behind it")
             if readers := seen.ids("Binlog Dump"):  # The server resets no log that is being read.
                 session.kill(*readers)
                 return

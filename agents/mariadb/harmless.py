@@ -10,7 +10,7 @@ import re
 from typing import Final
 
 from agents.mariadb import gtids
-from agents.mariadb.gtids import Gtid
+from agents.mariadb.gtids import Gtid, Gtids
 from agents.mariadb.session import Seen
 
 OUT_OF_ORDER: Final = "1950"
@@ -36,6 +36,10 @@ class Review:
 
     def has_cleared(self, gtid: Gtid) -> bool:
         return gtid in self._cleared
+
+    def is_overtaken(self, position: Gtids) -> bool:
+        """Return whether the replication has got past an errant number. It may then have left transactions out."""
+        return any(end.domain == own.domain and end.number >= own.number for end in position for own in self._cleared)
 
     def accepts(self, kind: str, info: str) -> bool:
         """Take the next event. Return False if it may have changed data."""

@@ -113,7 +113,8 @@ def test_maintenance_leaves_the_log_alone(pair):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("workers", [4, 0])
-def test_statements_amid_replicated_commits_lose_and_repeat_no_row(pair, workers):
+def test_statements_amid_replicated_commits_lose_and_repeat_no_row(shared, workers):
+    pair, before = shared, copies(shared)
     primary, standby = pair.roles
     standby.sql(f"STOP SLAVE; SET GLOBAL slave_parallel_threads = {workers}")
     for _ in range(3):  # The keeper has to see the replication idle.
@@ -122,8 +123,25 @@ def test_statements_amid_replicated_commits_lose_and_repeat_no_row(pair, workers
     pair.rows = rows[-1]
     with primary.begin_sql(";".join(f"INSERT INTO app.t VALUES ({each})" for each in rows)) as writer:
         while writer.poll() is None:
-            standby.sql("FLUSH PRIVILEGES")
+            if copies(pair) == before:
+                standby.says("FLUSH PRIVILEGES")
+            pair.until(lambda: True)
     assert writer.returncode == 0
+    pair.whole()
+    assert workers or copies(pair) == before  # One of several workers may get past the statement.
+    for folder in kept(standby):
+        shutil.rmtree(folder)
+
+
+@pytest.mark.extended
+def test_a_standby_that_has_replicated_past_the_statement_is_copied(shared):
+    standby = shared.roles[1]
+    standby.sql("SET GLOBAL gtid_strict_mode = 0; FLUSH PRIVILEGES", unseen=True)
+    write_unseen(shared, 2)
+    position = shared.roles[0].sql("SELECT @@gtid_binlog_pos", unseen=True)
+    standby.sql(f"DO MASTER_GTID_WAIT('{position}')", unseen=True)
+    await_copy_beside_kept_data(shared)
+    assert "has gone on behind it" in standby.log
 
 
 @pytest.mark.extended
