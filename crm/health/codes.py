@@ -162,7 +162,9 @@ ROWS: Final[Mapping[str, Row]] = {
     ),
     Code.SLOW_STOP: Row(Impact.OTHER, Heading.CONFIGURATION, Evidence.NODE, incidental=True),
     Code.NO_SPARE_NODE: _failover(Evidence.NODE, _NO_SPARE),
-    Code.NO_PROMOTABLE_STANDBY: _failover(Evidence.STANDBY, _LAGS, becomes=_BAD_COPY),
+    Code.NO_PROMOTABLE_STANDBY: _failover(
+        Evidence.STANDBY, _LAGS, becomes=(Code.REPLICA_BEHIND, Code.REPLICA_BANNED, Code.SPLIT_BRAIN)
+    ),
     Code.UNEXPECTED_COPY: _data(Evidence.NODE, becomes=(Code.SPARE_UNKNOWN, Code.MULTIPLE_ACTIVE)),
     Code.SPARE_UNABLE: _failover(Evidence.CHECK, After.DISK, becomes=_BAD_SPARE),
     Code.SPARE_UNKNOWN: _failover(Evidence.NODE, _NO_SPARE | After.DISK, becomes=_BAD_SPARE),

@@ -25,6 +25,7 @@ from crm.policy.model import (
 from crm.policy.reasons.facts import clock, pending_since
 from crm.policy.reasons.hands_off import own_setting
 from crm.policy.reasons.outcomes import outcome
+from crm.policy.replicas import copies, keepers, records
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
 from crm.verbs import migrations
@@ -247,6 +248,10 @@ class Resources:
         engine = self._explanation
         same = engine and engine.state.by_id.get(clone.id)
         cause = engine.placement.why_not_promoted(same) if engine and same else None
+        for data in (each for each in copies.read(self._state, clone) if each.agent in records.KEEPERS):
+            # Its scores only follow from the state of its data.
+            if not data.primaries and (needed := keepers.without_primary(self._state, data.name, data.running)):
+                cause = needed.rstrip(". ")
         reason = f"no instance is promoted{f': {cause}' if cause else ''}"
         return replace(read, flags=(*read.flags, NONE_PROMOTED), reason=reason)
 
