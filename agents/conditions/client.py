@@ -29,14 +29,20 @@ def public_checks(ip: str, checks: Sequence[str], listens: Sequence[tuple[str, i
     ]
 
 
-def ask(check: str, timeout_s: float = health_check.TIMEOUT_S) -> str | None:
-    """Return why a URL of `public_checks` fails, or "". None: the application is too slow to tell."""
+def ask(check: str, timeout_s: float = health_check.TIMEOUT_S, *, own: Sequence[str] = ()) -> str | None:
+    """Return why a URL of `public_checks` fails, or "". None: the application is too slow to tell.
+
+    `own`: the service's checks as they are configured. Many applications accept only the host names that they know.
+    """
     url = url_of(check)
     assert url is not None
     if (refusal := _knock(url.hostname or "", port_of(url))) or url.scheme == "tcp":
         return refusal
     began = time.monotonic()
     problem = health_check.problem(check, timeout_s)
+    named = next((each for each in own if public_checks(url.hostname or "", [each], ()) == [check]), None)
+    if problem and named and time.monotonic() - began < timeout_s:
+        problem = health_check.problem(named, timeout_s, address=url.hostname or "")
     return None if problem and time.monotonic() - began >= timeout_s else problem
 
 

@@ -78,7 +78,8 @@ class ClientChecks:
         home = self._home(check)
         offered = self._offered(check, home, service.asking)
         urls = service.asking.urls(offered) if home else []
-        answers = await asyncio.gather(*(in_loose_thread(partial(client.ask, each)) for each in urls))
+        ask = partial(client.ask, own=check.given["urls"])
+        answers = await asyncio.gather(*(in_loose_thread(partial(ask, each)) for each in urls))
         if not home or home != self._home(check):
             service.asking.pause()
             service.silent_ms = 0

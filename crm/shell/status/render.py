@@ -371,7 +371,7 @@ def _fail_count(resource: str, count: str, threshold: str, nodes: list[str], ban
     on = f"on {', '.join(nodes)}" if len(nodes) == 1 else f"on each of {', '.join(nodes)}"
     text = f"    {resource} has failed {times} {on}"
     if count == "INFINITY":
-        text = f"    {resource} has failed {on} so that it is not tried again"
+        text = f"    {resource} has failed {on}, and that counts as fatal"
     return Text(text + ("; it may not run there" if banned else ""), "yellow" if banned else "")
 
 

@@ -6,7 +6,9 @@ import select
 import socket
 import subprocess
 import sys
+import threading
 from dataclasses import asdict
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
@@ -60,6 +62,22 @@ def test_a_closed_port_fails_and_a_slow_application_does_not():
         assert client.ask(url) == "Connection refused"
         server.listen()
         assert client.ask(url, 0.05) is None
+
+
+def test_an_application_that_accepts_only_its_host_name_answers():
+    class Page(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200 if self.headers["Host"].startswith("shop.invalid") else 400)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Page) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url, right, wrong = (
+            f"http://{each}:{server.server_port}/up" for each in ("127.0.0.1", "shop.invalid", "x.invalid")
+        )
+        found = [client.ask(url, own=["true", each]) for each in (right, wrong)]
+        server.shutdown()
+    assert found[0] == "" and "400" in found[1]
 
 
 def test_obstacles_pass_between_versions():

@@ -342,7 +342,7 @@ def test_a_resource_that_failed_everywhere_says_so(running: etree._Element) -> N
     text = drawn(read(root, OVERVIEW, NOW))
     assert "failed too often on n1, n2; crm resource cleanup web allows it again" in text
     assert "not installed (5)" in text
-    assert "web has failed on each of n1, n2 so that it is not tried again; it may not run there" in text
+    assert "web has failed on each of n1, n2, and that counts as fatal; it may not run there" in text
 
 
 def test_a_failure_that_expires_says_when_the_resource_may_return(running: etree._Element) -> None:
