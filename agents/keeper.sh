@@ -2,6 +2,7 @@
 
 # ask_keeper PRODUCT ACTION: end the agent with the result of the action. Return if the agent in Python has to do it.
 ask_keeper() {
+    case $- in *x*) return 0 ;; esac  # The shell's trace would show the password. That of Python hides it.
     files="${HA_RSCTMP:-/run/resource-agents}/$1-${OCF_RESOURCE_INSTANCE%%:*}"
     read_verdict || return 0
     case $2-$code in

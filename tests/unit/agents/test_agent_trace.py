@@ -9,6 +9,7 @@ from pathlib import Path
 from agents import trace
 from agents.ledger import Ledger
 from agents.paths import AgentPaths
+from agents.replicated import verdict
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, Operation, OperationResult
 
@@ -61,6 +62,14 @@ def test_a_trace_that_cannot_be_opened_never_stops_an_agent(tmp_path: Path) -> N
     paths = AgentPaths(run_dir=tmp_path / "run", rsctmp=tmp_path)
     too_long = Operation(DUMMY, "stop", "w" * 240, {"trace_ra": "1", "state": str(tmp_path / "state")})
     assert asyncio.run(Runner(paths).run(too_long)).ok
+
+
+def test_the_trace_of_a_database_has_no_password(tmp_path: Path) -> None:
+    verdict.write(tmp_path / "PostgreSQL-web.verdict", verdict.Verdict(0), 1000)
+    (tmp_path / "PostgreSQL-web.password").write_text("open-sesame\n")
+    _run(tmp_path, "monitor", AgentId("ocf", "vigil", "PostgreSQL"), trace_ra="1", password="open-sesame")
+    (file,) = (tmp_path / "run/trace_ra/PostgreSQL").iterdir()
+    assert "open-sesame" not in file.read_text() and "password=******" in file.read_text()
 
 
 def test_old_traces_are_deleted(tmp_path: Path) -> None:
