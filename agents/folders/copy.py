@@ -72,6 +72,8 @@ class Copy:
         self.overruled: Overruled | None = None
         self.deleted: dict[str, Moment] = {}
         """The deletions that this spare has received after the moment up to which it is complete."""
+        self.placing = False
+        """Files have arrived that `front` does not count yet."""
         self._front: Moment = ()
         with suppress(OSError):
             for term, begun in self.notes.terms.items():

@@ -149,8 +149,12 @@ class Fetcher:
         torn = {e.name for e in batch if e.name in grown and not placing.cut_to(e, staged, grown[e.name])}
         whole = [each for each in batch if each.name not in spoilt and each.name not in torn]
         absent = {each.name for each in whole if tree.look(each.name, staged) is None} if complaint else set()
-        self._check_unused()
-        unplaced = self._placer.install(whole, staged, verdict["tick"])
+        self._copy.placing = True
+        try:
+            self._check_unused()
+            unplaced = self._placer.install(whole, staged, verdict["tick"])
+        finally:
+            self._copy.placing = False
         self._failures.forget(each.name for each in whole if each.name not in unplaced)
         cause = found[1] if (found := _CAUSE.search(complaint)) else complaint
         if absent and cause in NO_ROOM and all(each.room <= SMALL_BYTES for each in batch):

@@ -145,8 +145,11 @@ class Keeper:
         sending = self._source is not None
         if sending or (sight.record and sight.reports.get(sight.record.primary, Report()).sending and not is_last):
             self._served_s = time.time()
+        final = not (copy.placing or (sight.record and sight.reports.get(sight.record.primary, Report()).sending))
         own = rules.report(copy.notes, copy.evidence if health is copy.health else Evidence(health))
-        own = own._replace(informed=sight.informed, sending=sending, front=copy.front, complete=copy.notes.complete)
+        own = own._replace(
+            informed=sight.informed, sending=sending, front=copy.front, complete=copy.notes.complete, final=final
+        )
         others = {node: each for node, each in sight.reports.items() if node != self._me}
         return sight._replace(reports={**others, self._me: own})
 
@@ -311,14 +314,17 @@ class Keeper:
 
     def _await_files(self, deadline: float) -> None:
         """Wait for the last transfer, from the source or from other spares. The cluster has planned before it."""
-        patience = time.monotonic() + PATIENCE_S
+        patience = (began := time.monotonic()) + PATIENCE_S
         while time.monotonic() < patience:
             sight, taking = self._look(), False
             if not sight.chosen and rules.givers(self._me, sight.record, sight.reports):
                 self._follow("")
                 self._exchange(sight)
                 taking = bool(self._taker and self._taker.gets_on)
-            if not taking and self._condition(sight) is Condition.ENTITLED:
+            unheard = not sight.chosen and rules.unheard(
+                self._me, sight.record, sight.reports, time.monotonic() - began
+            )
+            if not taking and not unheard and self._condition(sight) is Condition.ENTITLED:
                 return
             if taking or any(each.health == Health.CHECKING for each in self._weighed(sight).values()):
                 patience = min(time.monotonic() + PATIENCE_S, deadline - PATIENCE_S)

@@ -95,6 +95,9 @@ class Placer:
                         placed[old] = row
             flush(set(map(parent_of, (*rows, *placed))))
             self._copy.received(placed)
+            # The source names them as gone only at the end of the round, and may fail before it.
+            moved = {old: placed[new] for old in rows if (new := entries[old].name) in placed}
+            self._copy.note_deleted({old: self._copy.notes.moment(row) for old, row in moved.items()})
         return placed.keys() - rows.keys()
 
     def remove(self, entries: Sequence[Entry]) -> dict[str, str]:

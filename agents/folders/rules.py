@@ -38,6 +38,8 @@ MANY: Final = 10
 """So many new or missing files are no stray edit."""
 LEFT_S: Final = 10.0
 """A running keeper enters each change into its ledger within this time. So a crash leaves no longer series out."""
+REPORT_S: Final = 2.0
+"""A keeper of version 0.4.0 gets this time to renew its report."""
 WRITEBACK_S: Final = 300.0
 """Linux begins to write changed content to the disk after 30 s. A busy disk needs longer."""
 SLACK_S: Final = 2.0
@@ -217,6 +219,8 @@ class Report(NamedTuple):
     front: Sequence[int] = ()
     """The moment of the latest change that a running spare has. Version 0.4.0 names none, and gives no files."""
     complete: Sequence[int] = ()
+    final: bool | None = None
+    """It has seen that no source runs, and has placed all that it had received. Version 0.4.0 does not tell."""
 
     @property
     def runs(self) -> bool:
@@ -422,6 +426,18 @@ def givers(me: str, record: Record | None, reports: Mapping[str, Report]) -> lis
         node for node, each in able.items() if each.front[0] == record.era and tuple(each.front) > tuple(own.complete)
     )
     return sorted(set(later) - {me, record.primary})
+
+
+def unheard(me: str, record: Record | None, reports: Mapping[str, Report], waited_s: float) -> list[str]:
+    """Return the spares whose reports may be older than their last files. A promotion waits for them.
+
+    No report travels between the death of a node and the new membership, and the promotion can follow that at once.
+    """
+    source = reports.get(record.primary, Report()) if record else Report()
+    if record is None or me == record.primary or source.sending or _has_ended_with(source, reports[me]):
+        return []
+    others = ((node, each) for node, each in reports.items() if node not in (me, record.primary) and each.runs)
+    return sorted(node for node, each in others if (waited_s < REPORT_S if each.final is None else not each.final))
 
 
 def _has_ended_with(source: Report | None, spare: Report) -> bool:

@@ -220,6 +220,15 @@ def test_a_planned_move_asks_no_other_spare(primary: Report) -> None:
     assert "b" in may_serve(THREE, **reports) and not rules.givers("b", THREE, reports)
 
 
+@pytest.mark.parametrize(
+    ("final", "waited_s", "awaited"), [(False, 9, "c"), (True, 0, ""), (None, 0, "c"), (None, 9, "")]
+)
+def test_a_promotion_waits_for_reports_from_after_the_crash(final: bool | None, waited_s: int, awaited: str) -> None:
+    reports = {"b": spare(50), "c": spare(50)._replace(final=final)}
+    assert rules.unheard("b", THREE, reports, waited_s) == list(awaited)
+    assert not rules.unheard("b", THREE, {**reports, "a": Report(sending=True)}, waited_s)
+
+
 def test_of_any_sound_spares_one_serves() -> None:
     dice, record = random.Random(3), PAIR._replace(standbys=("b", "c", "d"))
     for _ in range(500):
