@@ -55,7 +55,7 @@ def _compare(world: ClusterWorld, terminals: Sequence[Terminal]) -> None:
 
     def differences() -> set[str]:
         found = list(map(findings, terminals))
-        return set().union(*found).difference(set.intersection(*found))
+        return {each for other in found for each in other ^ found[0]}
 
     # The first round of questions lets each member look at itself, as its timer does in a real daemon.
     if len(terminals) > 1 and differences() and (odd := differences()):
