@@ -16,13 +16,20 @@ from crm.api.client import Client
 from crm.cib import xml
 from crm.commands import catalogue, cluster, nodes, resources, values
 from crm.commands.command import Command, Edit
+from crm.commands.findings import Accept
 from crm.commands.forms import Form
 from crm.console.commands import understand, understood
+from crm.health.codes import Code
+from crm.health.finding import Finding, Verdict
+from crm.health.row import Level
+from crm.shell.cluster import health
 from crm.shell.commandline import preview, tree
 from crm.shell.shell import Shell
 from crm.verbs.documents import DocumentTarget
 
+FINDING = Finding(Code.LINK_SILENT, Level.WARNING, "", "A link is down.")
 TEXTS = {
+    "finding": FINDING.id,
     **dict.fromkeys(("resource", "resources"), "db"),
     **dict.fromkeys(("node", "names"), "n2"),
     "name": "db",
@@ -86,6 +93,8 @@ def daemon(monkeypatch: pytest.MonkeyPatch) -> DocumentTarget:
         return answers[method] if method in answers else document.call(method, **params)
 
     monkeypatch.setattr(Client, "call", call)
+    monkeypatch.setattr(health, "examine", lambda _: Verdict.of([FINDING]))
+    Accept(FINDING.id).assume(document)
     return document
 
 
