@@ -21,7 +21,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
-from agents.folders import kept, rsync, shelves, tree
+from agents.folders import kept, rsync, shelves, stores, tree
 from agents.folders.kept import Item, Selection
 from agents.folders.link import Link
 from agents.folders.scope import Scope, order_of, parent_of
@@ -161,6 +161,8 @@ class Restorer:
             return self._count(item, FAILED, error.strerror or str(error))
         if present and item.batch.part != ASIDE and present.ctime_ns < self._wish.since_s * 10**9:
             return self._count(item, SAME, "")  # It has not changed since then. A spare has only heard of it late.
+        if not self._wish.to and _harms_store(entry.name, overwrite):
+            return self._count(item, FAILED, "it would corrupt a database that is there; copy it with --to")
         if present is None or overwrite or (present.kind, present.size) == (entry.kind, entry.size):
             return True
         return self._count(item, EXISTS, f"another {present.kind} has this name")
@@ -275,6 +277,12 @@ def _chosen(found: Sequence[tuple[str, Item]], since_s: int) -> dict[str, tuple[
             for each in inner if file_wins else [file]:
                 best.pop(each.entry.name, None)
     return best
+
+
+def _harms_store(name: str, overwrite: bool) -> bool:
+    """Return whether a file would go into an open database, or would be an old journal beside a later one."""
+    main = stores.main_file(name)
+    return stores.has_format(main) and (tree.has_writer(main) or (main != name and not overwrite))
 
 
 def _is_same(present: tree.Entry, fresh: tree.Entry, stage: str) -> bool:

@@ -65,6 +65,17 @@ def site(tmp_path):
     return Site(tmp_path.resolve())
 
 
+def test_an_old_journal_is_not_put_beside_a_later_database(site):
+    site.lose(site.write("rows-journal", "old pages"))
+    database = site.write("rows", "SQLite format 3\0")
+    assert site.restore() == {"failed": 1}
+    with database.open("r+b"):
+        assert site.restore(overwrite=True) == {"failed": 1}
+        assert site.restore(to=str(site.top / "look")) == {"restored": 1}
+    site.lose(database)
+    assert site.restore() == {"restored": 2}
+
+
 def test_a_deleted_tree_comes_back_as_it_was(site):
     site.write("uploads/2026/one", "1")
     site.write(os.fsdecode(b"odd \n\xff name"), "2", 0o4755)
