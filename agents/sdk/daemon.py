@@ -8,13 +8,16 @@ The program has a session of its own. If only its main process dies, the others 
 work. The service has failed then, and is not stopped: otherwise it would start a second time. The kernel does not
 reuse the id while the session exists.
 
-A stop also ends the sessions that children have opened, as `su` does. Vigil's own agents are the exception, because
+A stop also ends the sessions that children have opened, as `su` does. A process that daemonizes leaves both its session
+and its parent, and may overwrite its environment and close its files. It keeps its limits. So the program is marked
+with a unique limit of file locks, which Linux does not enforce (getrlimit(2)). Vigil's own agents do neither, because
 their keepers start servers that must outlive them.
 """
 
 from __future__ import annotations
 
 import os
+import resource
 import signal
 import subprocess
 import time
@@ -33,6 +36,7 @@ if TYPE_CHECKING:
 DEFAULT_NAME: Final = "pid"
 LOOK_S: Final = 0.05
 _NOTE_BYTES: Final = 64
+_RLIMIT_LOCKS: Final = 10
 _PARENT, _SESSION, _STARTED = 1, 3, 19
 """Indices of the parent, the session and the start time in /proc/PID/stat, if the state has index 0."""
 TERM_SHARE: Final = 0.6
@@ -66,11 +70,13 @@ class Daemon:
         return State.STOPPED
 
     def _left(self) -> list[int]:
-        """Return the processes of the program's session that still run."""
+        """Return the processes of the program's session, and those with its mark, that still run."""
         pid, began = _noted(self.path)
-        if not pid or _began(pid) not in (None, began):
+        if not pid:
             return []
-        return [each for each, fields in _processes() if fields[_SESSION] == str(pid)]
+        session = str(pid) if _began(pid) in (None, began) else None
+        mark = None if is_shipped(self._agent) else _mark(pid, began)
+        return [each for each, fields in _processes() if fields[_SESSION] == session or (mark and _has(each, mark))]
 
     def start(
         self,
@@ -105,7 +111,7 @@ class Daemon:
                 user=user,
                 group=_group_of(user) if user else None,
                 extra_groups=[] if user else None,
-                preexec_fn=lambda: _note(note),
+                preexec_fn=lambda: _note(note, marked=not is_shipped(self._agent)),
             )
         except FileNotFoundError as error:
             raise NotInstalled(f"{error.filename} does not exist") from None
@@ -205,9 +211,25 @@ def _is_note(path: Path) -> bool:
     return False
 
 
-def _note(file: int) -> None:
+def _note(file: int, *, marked: bool) -> None:
     """Write this process to its pid file. This runs between fork and exec."""
-    os.write(file, f"{os.getpid()} {_began(os.getpid())}\n".encode())
+    pid, began = os.getpid(), str(_began(os.getpid()))
+    os.write(file, f"{pid} {began}\n".encode())
+    if marked:
+        with suppress(OSError, ValueError, OverflowError):  # A hard limit can forbid the mark.
+            resource.setrlimit(_RLIMIT_LOCKS, (int(_mark(pid, began)), resource.getrlimit(_RLIMIT_LOCKS)[1]))
+
+
+def _mark(pid: int, began: str) -> str:
+    """Return a number that no other program gets until the next boot. A process id has seven digits at most."""
+    return f"{began}{pid:07d}"
+
+
+def _has(pid: int, mark: str) -> bool:
+    with suppress(OSError):
+        limits = Path(f"/proc/{pid}/limits").read_text(encoding="ascii")
+        return limits.partition("Max file locks")[2].split()[:1] == [mark]
+    return False
 
 
 def _began(pid: int) -> str | None:

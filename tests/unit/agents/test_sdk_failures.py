@@ -110,6 +110,22 @@ def test_a_stop_lets_the_worker_of_a_start_script_finish(workshop, tmp_path, lan
     assert not lives(pid) and (tmp_path / "saved").exists()
 
 
+@pytest.mark.parametrize("language", Language)
+@pytest.mark.parametrize("then", ["exit", "sleep 600"])
+def test_a_stop_ends_a_process_that_has_daemonized_and_no_other_resource(workshop, tmp_path, language, then):
+    subprocess.run(["mkfifo", tmp_path / "ready"], check=True)
+    daemon = f"env -i setsid --fork sh -c 'echo $$ > {tmp_path}/ready; exec sleep 600'"
+    (tmp_path / "run.sh").write_text(f"{daemon}\n{then}\n")
+    run = generated(workshop, language, program=f"/bin/sh {tmp_path}/run.sh")
+    make(Wishes("other", language=language), workshop.folder / "ocf")
+    assert workshop.run("ocf:own:other", "start").ok
+    run("start")
+    pid = int((tmp_path / "ready").read_text())
+    assert run("monitor").rc != 7
+    assert run("stop").ok and not lives(pid)
+    assert [workshop.run("ocf:own:other", action).rc for action in ("monitor", "stop")] == [0, 0]
+
+
 def test_an_agent_uses_the_libraries_of_another_python_and_none_of_vigil(workshop, tmp_path):
     run = generated(workshop, python=f"{tmp_path}/venv/bin/python3")
     with (tmp_path / "ocf/own/it").open("a") as file:
