@@ -175,6 +175,8 @@ class Trial:
             self._found.append(first)
             mend = "let stop answer 0 when nothing runs: a stop follows each failed start"
             yield await self._expect("stop", "stop after that answers 0", "stop", OK, mend)
+            if self.bench.settled():  # A program that daemonizes looks like one that has ended.
+                yield self._nothing_left()
             return
         if self._printed > FLOOD:
             yield Finding(

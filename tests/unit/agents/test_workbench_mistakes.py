@@ -60,3 +60,7 @@ def test_several_mistakes_are_found_in_one_run(tmp_path):
     rules = {"stop-waits", "primary-crash", "crash-code", "score-renewed", "empty-run"}
     parts = {name: text for rule, each in MISTAKES.values() if rule in rules for name, text in each.items()}
     assert faults(tmp_path, **parts).keys() >= rules
+
+
+def test_a_service_that_outlives_its_failed_start_and_the_stop_is_reported(tmp_path):
+    assert faults(tmp_path, note=":", wait="exit 1").keys() >= {"start", "left"}
