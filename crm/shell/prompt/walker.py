@@ -93,8 +93,8 @@ class Walker:
             return Outcome.GOOD if subprocess.run(text[1:], shell=True, check=False).returncode == 0 else Outcome.FAILED
         level = self.path
         if program := _PROGRAM.match(text):
-            # `crm node standby` means the same in each level, although `node` is also a statement.
-            level, text = (), text[program.end() :]
+            text = text[program.end() :]
+            level = _level_after_crm(level, text)
         bare = lines.without_comments(text)
         if not bare or bare.startswith("#"):
             return Outcome.GOOD
@@ -109,6 +109,9 @@ class Walker:
             print("  ".join(self.commands()))
             return Outcome.GOOD
         if rest and not _where(level, first) and self._full_name((), first) == "configure":
+            if self.script and level == CONFIGURE:
+                # The next line of a script may rely on this change, for example on maintenance mode.
+                return self._command(level, lines.words_of(bare), at_once=True)
             statement = text.split(maxsplit=1)[1]
         else:
             statement = text if level == CONFIGURE else ""
@@ -146,7 +149,7 @@ class Walker:
         found = resolve((*path, word))
         return "" if found is None else str(found.name)
 
-    def _command(self, level: tuple[str, ...], words: list[str]) -> Outcome:
+    def _command(self, level: tuple[str, ...], words: list[str], *, at_once: bool = False) -> Outcome:
         from crm.shell.commandline import tree
 
         if not words:
@@ -168,6 +171,7 @@ class Walker:
         if not path and not words[0].startswith("-") and resolve((words[0],)) is None:
             raise ShellError(f"there is no command {words[0]!r} here; {_advice(level, words[0])}")
         collecting = self.shell.collecting
+        self.shell.collecting = collecting and not at_once
         try:
             code = tree.run(list(full), self.shell)
         finally:
@@ -221,6 +225,15 @@ class Walker:
 def _without_prompt(text: str) -> str:
     prompt = lexer.PROMPT.match(f"{text} ")
     return text if prompt is None else text[prompt.end() :].lstrip()
+
+
+def _level_after_crm(level: tuple[str, ...], text: str) -> tuple[str, ...]:
+    """Return the level of a command that follows the word `crm`: the top, unless only this level has its name.
+
+    So `crm node standby` means the same in each level, although `node` is also a statement.
+    """
+    word = "".join(text.split()[:1])
+    return level if word not in (*LEVELS, *ABBREVIATIONS, *HELP) and word in command_names(level) else ()
 
 
 def _where(level: tuple[str, ...], word: str) -> tuple[str, ...]:

@@ -20,7 +20,7 @@ from crm.editing.grammar.statements import parse
 from crm.manual import topics
 from crm.shell.prompt import lines
 from crm.shell.prompt.keyboard import marked
-from crm.shell.prompt.walker import Outcome, Walker, run_block
+from crm.shell.prompt.walker import Outcome, Walker, run_block, run_text
 from crm.shell.shell import Shell
 
 SILENCE_S = 120
@@ -179,6 +179,20 @@ def test_an_option_is_never_ignored_and_holds_for_one_line(walker, tmp_path, opt
     assert "standby" not in committed(tmp_path / "cib.xml")
     walker.execute("crm node\u00a0standby n1")
     assert "standby" in committed(tmp_path / "cib.xml")
+
+
+@pytest.mark.parametrize(
+    ("script", "change"),
+    [
+        ("configure\nconfigure property maintenance-mode=true", "maintenance-mode=true"),
+        ("configure\ncrm primitive a ocf:vigil:Dummy\ncrm commit", "primitive a"),
+        ("node\ncrm standby n1", "standby"),
+    ],
+)
+def test_a_script_has_committed_before_its_next_line(tmp_path, script, change):
+    cib = fresh(tmp_path / "cib.xml")
+    assert run_text(Shell(cib_file=str(cib)), f"{script}\n!false", "script") == 1
+    assert change in committed(cib)
 
 
 COMMANDS = (
