@@ -117,12 +117,24 @@ class _Performance:
         return OK
 
     def _monitor(self) -> int:
-        state = self._agent.monitor()
+        state = self._state()
         if state is State.STOPPED:
             self._refuse_leftovers()
         elif state in (State.RUNNING, State.DEGRADED, State.PROMOTED, State.DEGRADED_PROMOTED):
             self._agent.kept_score.renew()
         return int(state)
+
+    def _state(self) -> State:
+        """Return the answer of the author's monitor. Its `sys.exit` must not end a stop, and least of all with 0."""
+        try:
+            return self._agent.monitor()
+        except SystemExit as ended:
+            code = ended.code or OK
+            if isinstance(code, int) and code in tuple(State):
+                return State(code)
+            if self._agent.ocf_action in ("monitor", "status"):
+                raise
+            return State.FAILED
 
     def _refuse_leftovers(self) -> None:
         """Raise AgentFailure if a service that the author's monitor calls stopped still has processes."""
@@ -198,7 +210,7 @@ class _Performance:
     def _look(self) -> tuple[State, Exception | None]:
         """Return the state that `monitor` finds, and its exception if it raises one."""
         try:
-            return State(self._agent.monitor()), None
+            return State(self._state()), None
         except Exception as error:
             return State.FAILED, error
 

@@ -76,6 +76,15 @@ def test_a_stop_that_nothing_confirms_fails(workshop, parts):
     assert not workshop.run(workshop.write("Reader", READER.format(**USUAL | parts)), "stop", 1500).ok
 
 
+@pytest.mark.parametrize("code", ["0", "1", "5", "'no answer'"])
+def test_a_monitor_that_exits_prevents_no_stop(workshop, code):
+    guard = f"raise SystemExit(7 if not Daemon(self).pid else 0 if self.begun else {code})"
+    agent = workshop.write("Reader", READER.format(**USUAL | {"guard": guard}))
+    assert workshop.run(agent, "start").ok
+    pid = (workshop.paths.rsctmp / "Reader-r.pid").read_text().split()[0]
+    assert workshop.run(agent, "stop").ok and not lives(pid)
+
+
 def test_a_start_waits_while_the_service_refuses_connections(workshop):
     guard = "if self.begun and next(REFUSES, False): raise ConnectionRefusedError"
     text = READER.format(**USUAL | {"guard": f"{USUAL['guard']}\n        {guard}"})
