@@ -30,10 +30,12 @@ def test_mosquitto_keeps_its_messages_in_a_move_and_a_power_cut() -> None:
         driver.protect()
         driver.move()
         driver.cut_power(0)
+        driver.check_stores()
 
 
 @pytest.mark.extended
 @pytest.mark.timeout(3600)
+@pytest.mark.filterwarnings("ignore:.*Pika 2:DeprecationWarning")
 @pytest.mark.needs(*NEEDS, "micromamba", "git", "curl", "apache2", "mariadbd", "mariadb-backup")
 @pytest.mark.parametrize("names", CHOSEN)
 def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -48,6 +50,7 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
             for after_s in WRITING_S:
                 driver.cut_power(after_s)
             driver.upgrade()
+            driver.check_stores()
         finally:
             with capsys.disabled():  # A test that passes shows its losses and repairs, too.
                 print("", *driver.report, sep="\n")  # noqa: T201

@@ -6,6 +6,7 @@ loss, and only as far as the manual's table says.
 
 from __future__ import annotations
 
+import fnmatch
 import json
 import sys
 import threading
@@ -64,6 +65,7 @@ class Driver:
         ]
         self._active, self._spare = hosts.lab.nodes
         self._steps = 0
+        self._stores: set[str] = set()
         self.report: list[str] = []
 
     def protect(self) -> None:
@@ -109,6 +111,11 @@ class Driver:
             self._hosts.everywhere(f"rm -f {mark}")
             self._await_file(self._active, f"find {mark}")
             self._hosts.sh(self._spare, f"systemctl is-active cron && test ! -e {mark}")
+
+    def check_stores(self) -> None:
+        patterns = [pattern for each in self._applications for pattern in each.stores.split()]
+        matches = [fnmatch.filter(self._stores, each) for each in patterns]
+        assert all(matches) and set().union(*matches) == self._stores, f"expected {patterns}, got {self._stores}"
 
     @contextmanager
     def _step(self, name: str) -> Iterator[None]:
@@ -207,7 +214,11 @@ class Driver:
         assert set(self._hosts.sh(self._active, states, None).split()) == {"active"}
         assert set(self._hosts.sh(self._spare, states, None).split()) <= {"inactive", "failed"}
         for each in self._status()["findings"]:
-            if (line := f"finding: {each['code']} {each['subject']} {each['item']}") not in self.report:
+            if each["code"] == "store-in-mirror":
+                self._stores.add(each["item"])
+            if (
+                line := f"finding: {each['code']} {each['subject']} {each['item'] or each['cause']}"
+            ) not in self.report:
                 self._note(line)
 
     def _await_file(self, node: str, search: str) -> None:

@@ -22,6 +22,8 @@ class Application:
     """A package of conda-forge that has one program of the same name."""
     cron_mark: str = ""
     """A file that its cron job creates."""
+    stores: str = ""
+    """Patterns for the files that the health has to call stores. It must not name others."""
 
     @property
     def commands(self) -> str:
@@ -46,13 +48,26 @@ class Application:
 
 _ROWS = (
     Application("dnsmasq", "dnsmasq", "dnsmasq", {"leases": clients.Leases}),
-    Application("Gitea", "", "git", {"issues": clients.Issues, "pushes": clients.Pushes}, conda="gitea"),
+    Application(
+        "Gitea",
+        "",
+        "git",
+        {"issues": clients.Issues, "pushes": clients.Pushes},
+        conda="gitea",
+        stores="*/gitea.db */issues.bleve/* */queues/common/*",
+    ),
     Application("Mosquitto", "mosquitto", "mosquitto", {"retained messages": clients.Retained}),
-    Application("OpenLDAP", "slapd", "openldap", {"entries": clients.Entries}),
+    Application("OpenLDAP", "slapd", "openldap", {"entries": clients.Entries}, stores="*/data.mdb"),
     Application("Postfix and Dovecot", "postfix dovecot-core dovecot-imapd", "postfix", {"mails": clients.Mails}),
-    Application("PowerDNS", "pdns-server pdns-backend-sqlite3 sqlite3", "pdns", {"records": clients.Records}),
+    Application(
+        "PowerDNS",
+        "pdns-server pdns-backend-sqlite3 sqlite3",
+        "pdns",
+        {"records": clients.Records},
+        stores="*/pdns.sqlite3",
+    ),
     Application("RabbitMQ", "rabbitmq-server", "rabbitmq", {"durable messages": clients.Queue}),
-    Application("Samba", "samba", clients.USER, {"closed files": clients.Share}),
+    Application("Samba", "samba", clients.USER, {"closed files": clients.Share}, stores="/var/lib/samba/*.tdb"),
     Application("Unbound", "unbound", "unbound", {"local names": clients.Names}),
     Application(
         "WordPress",
