@@ -115,7 +115,8 @@ class Driver:
     def check_stores(self) -> None:
         patterns = [pattern for each in self._applications for pattern in each.stores.split()]
         matches = [fnmatch.filter(self._stores, each) for each in patterns]
-        assert all(matches) and set().union(*matches) == self._stores, f"expected {patterns}, got {self._stores}"
+        late = [fnmatch.filter(self._stores, each.late_stores) for each in self._applications]
+        assert all(matches) and set().union(*matches, *late) == self._stores, f"expected {patterns}, got {self._stores}"
 
     @contextmanager
     def _step(self, name: str) -> Iterator[None]:

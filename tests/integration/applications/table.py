@@ -23,7 +23,9 @@ class Application:
     cron_mark: str = ""
     """A file that its cron job creates."""
     stores: str = ""
-    """Patterns for the files that the health has to call stores. It must not name others."""
+    """Patterns for the files that the health has to call stores."""
+    late_stores: str = ""
+    """A pattern for those that are seldom rewritten. The health may name these, too, but no others."""
 
     @property
     def commands(self) -> str:
@@ -66,7 +68,9 @@ _ROWS = (
         {"records": clients.Records},
         stores="*/pdns.sqlite3",
     ),
-    Application("RabbitMQ", "rabbitmq-server", "rabbitmq", {"durable messages": clients.Queue}),
+    Application(
+        "RabbitMQ", "rabbitmq-server", "rabbitmq", {"durable messages": clients.Queue}, late_stores="*/mnesia/*"
+    ),
     Application("Samba", "samba", clients.USER, {"closed files": clients.Share}, stores="/var/lib/samba/*.tdb"),
     Application("Unbound", "unbound", "unbound", {"local names": clients.Names}),
     Application(
