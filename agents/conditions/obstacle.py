@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+import zlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import Any, Self
@@ -113,12 +114,17 @@ def complete(answer: Any) -> None:
     object.__setattr__(answer, "problems", tuple(map(str, found)))
 
 
-def told_apart(obstacles: Iterable[Obstacle]) -> Iterator[Obstacle]:
-    """Yield the obstacles of one check. Those with equal fields get numbers, so that none hides behind another."""
-    seen = Counter[tuple[str, ...]]()
-    for each in dict.fromkeys(obstacles):
-        seen[key := (each.code, each.thing, each.about)] += 1
-        yield each if seen[key] == 1 else replace(each, item=f"{each.thing}#{seen[key]}")
+def told_apart(obstacles: Sequence[Obstacle]) -> Iterator[Obstacle]:
+    """Yield the obstacles of one check, so that none hides behind another or behind its acceptance.
+
+    Members of 0.4.0 send no items, and other programs only say in words which setting they refuse. A checksum of the
+    cause then stands for the item.
+    """
+    alike = Counter((each.code, each.thing, each.about) for each in set(obstacles))
+    for each in obstacles:
+        is_vague = alike[each.code, each.thing, each.about] > 1 or (each.code is Unmet.BAD_SETTING and not each.thing)
+        checksum = zlib.crc32(re.sub(r"\b\d+\b", "", each.cause).encode(errors="replace"))
+        yield replace(each, item=f"{each.thing}#{checksum:08x}") if is_vague else each
 
 
 def names_in(accepted: str) -> list[str]:

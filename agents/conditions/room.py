@@ -22,6 +22,8 @@ FULL_BYTES: Final = 16 << 20
 """Programs write in large pieces, such as a segment of a database's log."""
 RELIEF: Final = 1.2
 """A warning ends only at this multiple of its limits, so that it does not come and go."""
+FAILED: Final = "failed"
+"""The item of a disk that is read-only or lost. That is another fault than a lack of room."""
 MOUNTINFO: Final = Path("/proc/self/mountinfo")
 _LOST: Final = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.EHOSTDOWN)
 _READ_ONLY_AFTER_ERRORS: Final = ("ext2", "ext3", "ext4", "btrfs", "f2fs", "ocfs2")
@@ -35,7 +37,9 @@ def judge(point: str, disk: os.statvfs_result, *, warned: bool = False) -> Obsta
     """Return the obstacle of the file system at a mount point. Some have no size, or do not count their files."""
     free, size, slack = disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, RELIEF if warned else 1
     if disk.f_flag & os.ST_RDONLY:
-        return Obstacle(Unmet.DISK_FULL, f"the disk of {point} is read-only", "the kernel says why", "dmesg", point)
+        return Obstacle(
+            Unmet.DISK_FULL, f"the disk of {point} is read-only", "the kernel says why", "dmesg", point, item=FAILED
+        )
     if free < slack * min(LOW_BYTES, LOW_SHARE * size):
         full, rest, option = is_full(free, size), f"{free >> 20} MB of {size >> 20} MB are free", "-h"
     # CephFS makes inodes on demand. It reports -1 free ones, and 0 through FUSE.
@@ -60,7 +64,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
         except OSError as error:  # Other conditions say whether it has to exist.
             if error.errno in _LOST:
                 cause = f"the disk of {path} is lost: {error.strerror}"
-                found[path] = Obstacle(Unmet.DISK_FULL, cause, "the kernel says why", "dmesg", path)
+                found[path] = Obstacle(Unmet.DISK_FULL, cause, "the kernel says why", "dmesg", path, item=FAILED)
             continue
         point = str(next(filter(os.path.ismount, (place, *place.parents)), "/"))
         if is_written or not disk.f_flag & os.ST_RDONLY or _was_writable(point):

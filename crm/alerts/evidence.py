@@ -12,7 +12,7 @@ from typing import Any
 
 from crm.alerts.picture import Fate
 from crm.health.finding import Identity
-from crm.health.row import Evidence, Health
+from crm.health.row import Evidence, Heading, Health
 from crm.policy.model import ClusterState, Primitive
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.services import health, owners, wholes
@@ -47,6 +47,8 @@ class Observer:
             return True
         if told.node and told.node not in self._nodes:
             return f"{told.node} is no longer a node of the cluster"
+        if told.row.heading is Heading.LINKS and told.item and told.item not in self._nodes:
+            return f"{told.item} is no longer a node of the cluster"
         # An incident of Vigil 0.4 does not say which node had the fault.
         named = self._nodes & {told.node, told.subject, told.item}
         if not named <= self._online:
@@ -64,8 +66,11 @@ class Observer:
         def fits(one: str, other: str) -> bool:
             return one == other or not (one and other)
 
+        def is_other_form(found: Identity) -> bool:
+            return found.code != told.code or ("" != told.item == found.item and found.condition != told.condition)
+
         faults = (each for each in self._status.verdict.findings if each.is_fault and each.subject == told.subject)
-        others = (each for each in faults if each.code != told.code and each.code in told.row.becomes)
+        others = (each for each in faults if each.code in told.row.becomes and is_other_form(each.identity))
         return any(fits(each.node, told.node) and fits(each.item, told.item) for each in others)
 
     def _has_failure(self, told: Identity) -> bool:
@@ -90,8 +95,6 @@ class Observer:
         return bool(checks or told.node) and all(each.has_result for each in checks)
 
     def _of_resource_check(self, told: Identity) -> _Answer:
-        if told.node and not self._results.may_run(told.subject, told.node):
-            return f"{told.subject} may no longer run on {told.node}"
         nodes = (
             [told.node] if told.node else [each for each in self._members if self._results.may_run(told.subject, each)]
         )
@@ -107,14 +110,16 @@ class Observer:
 
     def _of_resource(self, told: Identity) -> _Answer:
         alike = (each for each in self._state.all_resources if each.id.partition(":")[0] == told.subject)
-        leaves = [leaf for each in alike if not each.removed for leaf in each.leaves()]
+        leaves = [leaf for each in alike if not each.removed for leaf in each.leaves() if not leaf.removed]
         if not leaves:
             return f"{told.subject} is no longer a resource of the cluster"
+        if told.node and not self._results.may_run(leaves[0].config_id, told.node):
+            return f"{told.subject} may no longer run on {told.node}"
         if told.row.evidence is Evidence.CHECK:
             return self._of_resource_check(told)
         if told.row.evidence is Evidence.ANSWER:
             return self._of_client(told)
-        if any(leaf.pending_operation or leaf.maintenance for leaf in leaves):
+        if any(leaf.pending_operation or leaf.maintenance or not leaf.managed for leaf in leaves):
             return False
         return self._of_instances(told, leaves)
 

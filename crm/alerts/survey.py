@@ -57,9 +57,10 @@ def picture_of(
     all_off = state.options.stop_all_resources or state.options.maintenance_mode
     awaited = _awaited(about)
     found = tuple(_service(status, each, all_off, awaited) for each in services(status) if _DELETED not in each.flags)
-    away = [
-        node for node in status.nodes if not node.kind and (node.state != "online" or "shutting down" in node.notes)
-    ]
+    # An accepted absence may last for weeks, so it excuses nothing.
+    accepted = {each.subject for each in status.verdict.findings if each.accepted and each.row.told_as}
+    members = (node for node in status.nodes if not node.kind and node.name not in accepted)
+    away = [node for node in members if node.state != "online" or "shutting down" in node.notes]
     return Picture(
         _with_losses(state, _with_needs(state, found)),
         tuple(_problems(status, bool(away))),

@@ -172,7 +172,7 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.CONDITION_UNMET: _failover(Evidence.CHECK, After.DISK, becomes=_BAD_SPARE, incidental=True),
     Code.NODES_DIFFER: _failover(Evidence.CHECK, patience=Patience.LONG, incidental=True),
     Code.DISK_SPACE: Row(Impact.OTHER, Heading.DISKS, Evidence.CHECK, check="room", becomes=(Code.DISK_FULL,)),
-    Code.DISK_FULL: Row(Impact.DATA, Heading.DISKS, Evidence.CHECK, check="room"),
+    Code.DISK_FULL: Row(Impact.DATA, Heading.DISKS, Evidence.CHECK, check="room", becomes=(Code.DISK_FULL,)),
     Code.CHECK_OVERDUE: _unknown(Heading.CHECKS, Evidence.CHECK, After.DISK),
     Code.TICKET_MISSING: Row(Impact.OTHER, Heading.RESOURCES, effect=Effect.WAITS, acceptable=Level.NOTICE),
     Code.TICKET_RISK: _data(remedy=Step("Check the constraints of the ticket", "crm configure verify")),

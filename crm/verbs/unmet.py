@@ -87,7 +87,9 @@ class Results:
 
     def names(self, check: Checked, thing: str) -> bool:
         """Return whether a check has an obstacle about something, and it does not count."""
-        return any(each.thing == thing for each in self._results[check].obstacles) and not self._is_relied_on(check)
+        return any(
+            thing in (each.thing, each.path) for each in self._results[check].obstacles
+        ) and not self._is_relied_on(check)
 
     def found(self) -> Iterator[Found]:
         return (each for each in self.with_accepted() if not each.is_accepted)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from pathlib import PurePath
 
+from agents.conditions.room import FAILED
 from crm.cib.acceptances import FOREVER
 from crm.commands.findings import Unaccept
 from crm.health.codes import Code
 from crm.health.finding import Finding
-from crm.health.row import After, Level
+from crm.health.row import After, Heading, Level
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.status.services import owners
@@ -35,10 +37,19 @@ def _after_disks(status: ClusterStatus, disks: Sequence[Finding], findings: Iter
     # The service "" is the cluster, with its own files.
     stored = {(each.node, service_of.get(each.subject, "")) for each in status.checks if each.lacks_room}
     for each in findings:
-        near = (disk for disk in disks if each.node in ("", disk.node))
+        near = (disk for disk in disks if _can_cause(disk, each))
         disk = next((disk for disk in near if (disk.node, service_of.get(each.subject, "")) in stored), None)
         if disk is None or After.DISK not in each.row.after or each.severity is Level.NOTICE:
             yield each
         else:
             first = Step(f"The disk of {disk.item} on {disk.node} is the likely cause.")
             yield replace(each, explained_by=disk.id, remedy=Remedy(first, disk.remedy))
+
+
+def _can_cause(disk: Finding, finding: Finding) -> bool:
+    """Return False for a fault on another node, and for a lack of something that this disk cannot have taken away."""
+    if finding.node not in ("", disk.node):
+        return False
+    if finding.row.heading is Heading.FAILOVER and finding.item:
+        return disk.condition == FAILED and PurePath(finding.item).is_relative_to(disk.item)
+    return True

@@ -99,7 +99,16 @@ def _of_disk(results: Results, alike: Sequence[Found]) -> Finding:
     users = listed(services if all(subjects) else [*services, "the cluster"], MAX_NAMED)
     text = _aged(f"On {check.node}, {obstacle.cause}. It has data of {users}", check)
     code = Code.DISK_FULL if obstacle.code is Unmet.DISK_FULL else Code.DISK_SPACE
-    return Finding(code, Level.WARNING, check.node, text, _remedy(obstacle), node=check.node, item=obstacle.path)
+    return Finding(
+        code,
+        Level.WARNING,
+        check.node,
+        text,
+        _remedy(obstacle),
+        node=check.node,
+        condition=obstacle.item,
+        item=obstacle.path,
+    )
 
 
 def _overdue(checks: Sequence[Checked]) -> Iterator[Finding]:

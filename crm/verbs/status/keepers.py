@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
@@ -138,4 +139,5 @@ def _findings(data: Copies, node: Node, attribute: str, warning: _Warning, value
     place = {"node": "" if attribute in _OF_THE_DATABASE else node.name, "condition": attribute.removeprefix("{}-")}
     for item in value.split(", ") if attribute in _LISTS else ("",):
         reason = warning.reason.format(node.name, item or value)
-        yield finding(data, warning.code, reason, remedy, warning.level, item=item, **place)
+        name = item if attribute == record.KEPT else re.sub(r"=\S*", "", item)  # Another bad value is no repair.
+        yield finding(data, warning.code, reason, remedy, warning.level, item=name, **place)

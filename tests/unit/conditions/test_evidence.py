@@ -225,3 +225,51 @@ def test_accepted_conditions_stay_visible_and_a_misspelt_one_is_named():
     cib = cluster(SHOP + 'rsc_defaults accepted-conditions="path-missing nodes-difer"')
     assert [each.accepted for each in faults(cib, overview(cib, n2=LACK))] == ["by accepted-conditions"]
     assert "nodes-difer is no condition, and has no effect; did you mean nodes-differ?" in str(verify(cib))
+
+
+def test_a_wrong_setting_does_not_inherit_the_identity_of_the_one_before():
+    cib, results = cluster(), [Result([Obstacle(Unmet.BAD_SETTING, text)]) for text in ("one", "another")]
+    assert len({faults(cib, overview(cib, n2=each))[0].id for each in results}) == 2
+
+
+def test_a_worse_value_of_a_setting_is_the_same_fault():
+    assert len({faults(database(**{"db-unsynced": f"sync_binlog={each}"}))[0].id for each in (100, 0)}) == 1
+
+
+def test_unmanaging_a_clone_repairs_nothing():
+    (told,) = faults(cib := database("site:Own", **{"master-db": "-INFINITY"}))
+    etree.SubElement(cib.find(".//clone/meta_attributes"), "nvpair", id="m", name="is-managed", value="false")
+    assert fate(told.identity, cib) == "open"
+
+
+@pytest.mark.parametrize(
+    ("path", "item", "explains"), [("/opt", "failed", True), ("/opt", "", False), ("/srv", "failed", False)]
+)
+def test_only_its_own_dead_disk_explains_a_missing_file(path, item, explains):
+    cib, disk = cluster(), Result([Obstacle(Unmet.DISK_FULL, "bad", path=path, item=item)])
+    about = checked(cib, n2=LACK)
+    about["conditions"]["n2"] += checked(cib, key=(Topic.ROOM, "app"), n2=disk)["conditions"]["n2"]
+    assert [bool(each.explained_by) for each in faults(cib, about)] == [False, explains]
+
+
+def test_the_death_of_a_full_disk_is_a_new_fault_and_no_repair():
+    cib, results = (
+        cluster(),
+        (Result([Obstacle(Unmet.DISK_FULL, "bad", path="/", item=each)]) for each in ("", "failed")),
+    )
+    full, dead = (checked(cib, key=(Topic.ROOM, "app"), n2=each) for each in results)
+    (told,) = faults(cib, full)
+    assert told.id != faults(cib, dead)[0].id and fate(told.identity, cib, dead) == "open"
+
+
+def test_an_incident_is_closed_when_its_peer_or_its_place_is_gone():
+    assert fate(Identity("link-silent", "", "n1", "link-1", "n9"), cluster()) == "n9 is no longer a node of the cluster"
+    banned = database(more="location never dbs -inf: n2")
+    assert fate(Identity("replica-behind", "dbs", "n2"), banned) == "dbs may no longer run on n2"
+
+
+def test_an_accepted_absence_delays_no_other_alert():
+    (absence,) = faults(cib := without("n2", cluster()))
+    assert picture_of(cib, overview(cib), NOW).some_away
+    acceptances.put(cib, absence.id, acceptances.FOREVER, NOW)
+    assert not picture_of(cib, overview(cib), NOW).some_away

@@ -63,7 +63,7 @@ def test_some_resources_are_read_alone() -> None:
     part = read(brief(whole, frozenset(changes)), None, NOW)
     assert [each.id for each in part.resources] == ["g1", "g4"]
     expected = read(whole, None, NOW)
-    assert replace(merged(before, part), notices=()) == replace(expected, notices=())
+    assert replace(merged(before, part), found=()) == replace(expected, found=())
 
 
 def test_an_event_of_a_deleted_resource_changes_no_other_one() -> None:
