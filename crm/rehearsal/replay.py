@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from lxml.etree import _Element
 
-from crm.cib.history import PENDING
+from crm.cib.history import is_pending
 from crm.controller.graph import Graph, parse
 from crm.controller.looking import without_looks
 from crm.controller.plan import parts, plan
@@ -112,7 +112,7 @@ class Records:
         then = self.of(name, asked_s, next_s, dc_of(cib))
         if then is None:
             return Verdict.UNKNOWN
-        beside_slow = self._has_leftover(asked_s) or cib.find(f".//lrm_rsc_op[@op-status='{PENDING}']") is not None
+        beside_slow = self._has_leftover(asked_s) or any(map(is_pending, cib.iter("lrm_rsc_op")))
         try:
             graph = parse(with_looks(schedule(cib, asked_s, masked=False))[0].to_xml())
         except Exception as error:  # A replay must also report an engine that fails.

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from agents.folders import words
 from agents.folders.words import Condition, Loss
+from crm.commands.findings import Accept
 from crm.commands.switchover import Switchover
 from crm.health.codes import Code
 from crm.health.finding import Finding
@@ -66,8 +67,8 @@ def _stores(data: Copies) -> Iterator[Finding]:
     """Yield findings without a node, so that an acceptance outlasts a failover."""
     for path in folders.stores(data.name, data.running):
         reason = f"{path} is a store that is rewritten in place. {words.STORE_RISK}"
-        accept = Step("To accept the risk", f"crm cluster accept {Code.STORE_IN_MIRROR} {shlex.quote(path)}")
-        yield finding(data, Code.STORE_IN_MIRROR, reason, Remedy(_MOVE, accept), item=path)
+        found = finding(data, Code.STORE_IN_MIRROR, reason, _MOVE, item=path)
+        yield replace(found, remedy=Remedy(_MOVE, Step("To accept the risk", Accept(found.id))))
 
 
 def _names_store(data: Copies, text: str) -> bool:

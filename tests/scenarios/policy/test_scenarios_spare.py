@@ -14,7 +14,7 @@ from crm.verbs.status.spare import read
 
 
 def said(text: str) -> list[tuple[str, str]]:
-    return [(each.text, each.hint) for each in read(unpack(parsed(text), NOW))]
+    return [(each.cause, each.remedy) for each in read(unpack(parsed(text), NOW))]
 
 
 def ban(rsc: str, node: str) -> str:

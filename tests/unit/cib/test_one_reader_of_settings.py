@@ -23,6 +23,7 @@ ALLOWED = {
     "crm/cib/checks.py": "it checks each written pair",
     "crm/cib/without_fencing.py": "it checks the pairs in the text of a change",
     "crm/policy/settings.py": "it says why a written pair is not the one in effect",
+    "crm/cib/acceptances.py": "it writes these records",
     "crm/cib/certificates.py": "it writes these records",
     "crm/cib/updates.py": "it writes these records",
     "crm/cib/windows.py": "it writes the pairs of a window",
