@@ -22,6 +22,7 @@ from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.power import Power
 from crm.verbs.status.fence_notices import due_ons
+from crm.verbs.status.model import as_notices
 from fencing.due import REPEAT_MS
 
 AGAIN_MS = 25_000
@@ -80,7 +81,7 @@ def warnings(run: Course, at: int) -> list[str]:
     found: list[str] = []
 
     async def look(node: Node) -> None:
-        found.extend(notice.text for notice in due_ons(overview(node, None, None)))
+        found.extend(notice.text for notice in as_notices(due_ons(overview(node, None, None))))
 
     run.clients.ask(run.world.boxes[at], look)
     run.world.run_for(100)

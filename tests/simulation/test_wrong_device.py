@@ -20,6 +20,7 @@ from crm.simulator.cluster.box import Box, Job
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.power import Power
 from crm.verbs.status.fence_notices import wrong_devices
+from crm.verbs.status.model import as_notices
 from fencing.power_reports import LONGEST_MS, SHORTEST_MS, TURN_MS, PowerReports, Said
 
 ROUND_MS = LONGEST_MS + SHORTEST_MS
@@ -70,7 +71,7 @@ def warnings(run: Course, at: int) -> list[str]:
     found: list[str] = []
 
     async def look(node: Node) -> None:
-        found.extend(notice.text for notice in wrong_devices(overview(node, None, None)))
+        found.extend(notice.text for notice in as_notices(wrong_devices(overview(node, None, None))))
 
     run.clients.ask(run.world.boxes[at], look)
     run.world.run_for(100)
