@@ -44,7 +44,7 @@ from crm.controller.expected_members import ExpectedMembers
 from crm.controller.foresight import probes_after_boots
 from crm.controller.graph import INFINITY, ActionKind, Graph
 from crm.controller.guard import Guard
-from crm.controller.leftover import independent
+from crm.controller.leftover import Leftover, independent, overtaken
 from crm.controller.limits import Limits
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
@@ -390,8 +390,10 @@ class Coordinator:
             self._need_causes = causal.joined(causes, self._need_causes)
             return self.pump(now_ms)
         self._overtaken = 0
+        leftover = None
         if self.transition is not None:
-            graph = independent(graph, self.transition.leftover())
+            leftover = self.transition.leftover(overtaken(graph, self.transition.leftover()))
+            graph = independent(graph, leftover)
         if never_met := self.memory.newcomers.fenced_needlessly(self.cib.document, graph):
             # The next decision follows when these changes are delivered.
             return self.hands.publish(replace(remote.changes_when_never_met(never_met), causes=causes))
@@ -406,11 +408,11 @@ class Coordinator:
         if (key := plan_key(graph)) and not self._rounds.admit(key):
             fields = {"number": number, "plan": plan(graph)}
             return [Record("transition_dropped", fields, causal.name_of(causes)), *self.pump(now_ms)]
+        self.transition = self._next_transition(number, graph, causes, leftover)
         return self._begin_transition(number, graph, decided, causes, now_ms)
 
-    def _next_transition(self, number: int, graph: Graph, causes: Causes) -> Transition:
+    def _next_transition(self, number: int, graph: Graph, causes: Causes, leftover: Leftover | None) -> Transition:
         """Return the transition of a graph. It takes over what the present one has not finished."""
-        leftover = None if self.transition is None else self.transition.leftover()
         if leftover is not None:
             self._dispatch.renumber(leftover.renumbered)
         self._waits_since_ms = None
@@ -425,7 +427,7 @@ class Coordinator:
     def _begin_transition(
         self, number: int, graph: Graph, decided: list[str], causes: Causes, now_ms: int
     ) -> list[Effect]:
-        self.transition = self._next_transition(number, graph, causes)
+        assert self.transition is not None
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", {**fields, "decided": decided}, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
@@ -700,7 +702,9 @@ class Coordinator:
         self.memory.transitions += 1
         self._setback = 0
         empty = replace(transition.decided, synapses=())
-        self.transition = self._next_transition(self.memory.transitions, empty, transition.causes)
+        self.transition = self._next_transition(
+            self.memory.transitions, empty, transition.causes, transition.leftover()
+        )
         return effects + self._walk(self.transition, now_ms)
 
     def _walk(self, transition: Transition, now_ms: int) -> list[Effect]:

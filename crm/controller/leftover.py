@@ -4,7 +4,7 @@ Theory of operation. A transition that only waits for slow operations hands them
 with the steps that must follow them in any case. So a live migration ends as it was planned.
 
 A decision in the meantime does not know their results. The DC uses only its `independent` part, and decides again when
-one of them has ended. The rest waits as it would in Pacemaker.
+one of them has ended. The rest waits as it would in Pacemaker. But a fencing waits for no operation on its target.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from crm.controller.graph import Action, Graph, Synapse
+from crm.controller.graph import Action, ActionKind, Graph, Synapse
 
 SLOW_MS: Final = 3000
 """An operation is slow when it has run for so long."""
@@ -47,6 +47,20 @@ class Leftover:
         )
         begun = {ids[number]: at_ms for number, at_ms in begun_ms.items()}
         return cls(tuple(synapses), begun, frozenset(ids[each.action.id] for each in confirmed), ids)
+
+
+def overtaken(graph: Graph, leftover: Leftover) -> frozenset[str]:
+    """Return the nodes that a graph fences without waiting for their operations.
+
+    The fencing ends these operations, as the loss of the node would. Only a live migration is awaited, because its
+    result says where the guest runs.
+    """
+    fencings = (each.action for each in graph.synapses if each.action.task == "stonith")
+    due = {
+        each.node or "" for each in fencings if each.kind is ActionKind.CLUSTER and each.meta("stonith_action") != "on"
+    }
+    migrations = (each.action for each in leftover.synapses if each.action.task in ("migrate_to", "migrate_from"))
+    return frozenset(due - {each.meta(end) for each in migrations for end in ("migrate_source", "migrate_target")})
 
 
 def independent(graph: Graph, leftover: Leftover) -> Graph:

@@ -25,7 +25,7 @@ fired. The cost of a step depends only on the actions that change, so a graph ma
 from __future__ import annotations
 
 import heapq
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
@@ -202,14 +202,14 @@ class Transition:
             return None
         return max((self._begun_ms(i) + SLOW_MS for i in self._deadlines), default=None)
 
-    def leftover(self) -> Leftover:
-        """Return the actions in flight, and those that would still follow."""
+    def leftover(self, fenced: Collection[str] = ()) -> Leftover:
+        """Return the actions in flight, and those that would still follow. Leave out the operations on `fenced`."""
         synapses = self.graph.synapses
         missing = list(self._missing)
-        may_fire = {
-            i for i, each in enumerate(synapses) if self._state[i] is State.WAITING and not self._forbidden(each)
-        }
-        unfinished = [*self._deadlines, *(i for i in sorted(may_fire) if not missing[i])]
+        kept = {i for i, each in enumerate(synapses) if each.action.resource is None or each.action.node not in fenced}
+        may_fire = {i for i in kept if self._state[i] is State.WAITING and not self._forbidden(synapses[i])}
+        flying = [i for i in self._deadlines if i in kept]
+        unfinished = [*flying, *(i for i in sorted(may_fire) if not missing[i])]
         for index in unfinished:  # The list grows meanwhile.
             for dependent in self._dependents.get(synapses[index].action.id, ()):
                 missing[dependent] -= 1
@@ -220,7 +220,7 @@ class Transition:
         return Leftover.of(
             [synapses[i] for i in unfinished],
             confirmed,
-            {synapses[i].action.id: self._begun_ms(i) for i in self._deadlines},
+            {synapses[i].action.id: self._begun_ms(i) for i in flying},
         )
 
     @property
