@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -48,14 +47,8 @@ class Members(Cluster):
         return Path(self._settings()["cluster"]["key_file"])
 
     def hosts_of(self, node: str) -> list[str]:
-        """Return a node's address on each link."""
-        if node in self._given.given_addresses:
-            return [self._given.given_addresses[node]]
-        settings, found = self._settings(), []
-        for host in (end["host"] for each in settings["nodes"] if each["name"] == node for end in each["endpoints"]):
-            with suppress(ValueError):  # a serial line
-                found.append(str(ip_address(settings.get("hosts", {}).get(host, host))))
-        return found or [node]
+        """Return a node's address on each link that is not cut."""
+        return self.usable_addresses().get(node, [node])
 
     def sight(self, noted: str) -> Sight:
         """Return the cluster as a node sees it that has this record in its notes."""

@@ -225,7 +225,7 @@ class Keeper:
         if sight and node and sight.reports.get(node, Report()).sending:
             addresses = self._addresses(node)
             self._spare = self._spare or Spare(self._copy, node, addresses, self._certificates, self._service.user)
-            self._spare.addresses = addresses
+            self._spare.use(addresses)
             self._spare.entitled = sight.record is not None and self._me in sight.record.entitled
             # After a new connection, the source no longer knows since when a file is lacking.
             if self._complete_at is None or not self._spare.lacking:

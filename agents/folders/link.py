@@ -249,9 +249,13 @@ class Caller:
         """Return when the thread has ended. It has to watch `ended`."""
         self.ended.set()
         while thread.is_alive():
-            if self._link is not None:
-                self._link.cut()
+            self.cut()
             thread.join(RETRY_S)
+
+    def cut(self) -> None:
+        """End the present connection."""
+        if self._link is not None:
+            self._link.cut()
 
 
 def _framed(content: bytes) -> bytes:

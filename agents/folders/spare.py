@@ -54,6 +54,7 @@ class Spare:
         user: Callable[[bool], str],
     ) -> None:
         self.copy, self.source, self.addresses, self.user = copy, source, addresses, user
+        self._dialled: tuple[str, int] | None = None
         self.as_of: float | None = None
         self.error: Exception | None = None
         self.withheld: frozenset[str] = frozenset()
@@ -100,6 +101,13 @@ class Spare:
         self._caller.end(self._thread)
         self.copy.note(following=False)
 
+    def use(self, addresses: Sequence[tuple[str, int]]) -> None:
+        """Take the source's present addresses. End a connection over a link that is cut: TCP would wait much longer."""
+        self.addresses = addresses
+        if self._dialled is not None and self._dialled not in addresses:
+            self._dialled = None
+            self._caller.cut()
+
     def check_unused(self) -> None:
         check_unused(self.copy, self.user)
 
@@ -117,6 +125,7 @@ class Spare:
                 rest_s += min(MAX_REST_S, REST * (time.monotonic() - began))
 
     def _follow(self, host: str, port: int) -> None:
+        self._dialled = host, port
         with self._caller.call(self.source, host, port) as link:
             link.send(version=VERSION, scope=self.copy.scope.digest, level=LEVEL)
             session = _Session(self, link, link.receive())

@@ -6,13 +6,14 @@ empty message, the backup's error or another empty message, and its exact positi
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import socket
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import groupby
@@ -179,32 +180,41 @@ class Donor:
 
     def __init__(self, server: Server) -> None:
         self._server = server
-        self._listener: socket.socket | None = None
+        self._listeners: list[socket.socket] = []
         self._login = server.given.notes_dir / "backup.cnf"
         self._output = server.given.notes_dir / "backup.log"
         self._turn = threading.Lock()
 
-    def offer(self, address: str) -> None:
-        """Serve a standby that has connected."""
-        port, life = self._server.given.copy_port, self._server.folder.life
-        if self._listener is None:
+    def offer(self, addresses: Iterable[str]) -> None:
+        """Serve a standby that has connected, over any link."""
+        life = self._server.folder.life
+        if not self._listeners:
             write(self._login, f"[client]\nuser={KEEPER}\npassword={life.password}\nsocket={life.socket}\n")
             self._output.touch()
+            self._listen(addresses)
+        for listener in self._listeners:
+            with suppress(BlockingIOError):
+                connection = listener.accept()[0]
+                # The thread opens no file for writing, because the keeper is root at times.
+                output = os.open(self._output, os.O_WRONLY | os.O_APPEND)
+                threading.Thread(target=self._serve, args=(connection, output), daemon=True).start()
+
+    def _listen(self, addresses: Iterable[str]) -> None:
+        port = self._server.given.copy_port
+        for address in dict.fromkeys(addresses):
             try:
-                self._listener = socket.create_server((address, port), family=_family(address))
+                self._listeners.append(socket.create_server((address, port), family=_family(address)))
+                self._listeners[-1].setblocking(False)
             except OSError as error:
-                raise AgentFailure(f"copy_port {port} cannot be used: {error.strerror}") from None
-            self._listener.setblocking(False)
-        with suppress(BlockingIOError):
-            connection = self._listener.accept()[0]
-            # The thread opens no file for writing, because the keeper is root at times.
-            output = os.open(self._output, os.O_WRONLY | os.O_APPEND)
-            threading.Thread(target=self._serve, args=(connection, output), daemon=True).start()
+                if error.errno != errno.EADDRNOTAVAIL:  # A network manager removes the address of a cut link.
+                    self.close()
+                    raise AgentFailure(f"copy_port {port} cannot be used: {error.strerror}") from None
+        if not self._listeners:
+            raise AgentFailure(f"copy_port {port} cannot be used: {os.strerror(errno.EADDRNOTAVAIL)}")
 
     def close(self) -> None:
-        if self._listener is not None:
-            self._listener.close()
-        self._listener = None
+        while self._listeners:
+            self._listeners.pop().close()
 
     def _serve(self, connection: socket.socket, output: int) -> None:
         with suppress(OSError, AgentFailure), connection, os.fdopen(output, "ab") as log:

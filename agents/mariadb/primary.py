@@ -183,8 +183,8 @@ class Primary:
             return False
         if _confirmers(seen) > len(invited) and time.monotonic() > self._swept_s + INSPECT_S:
             # The sender for a lost node lives until TCP gives up.
-            self._swept_s, addresses = time.monotonic(), self._cluster.addresses()
-            wanted = {*invited, *(addresses.get(node) for node in invited)}
+            self._swept_s, addresses = time.monotonic(), self._cluster.usable_addresses()
+            wanted = {*invited, *(each for node in invited for each in addresses.get(node, ()))}
             senders = (each for each in seen.threads if each.user == REPLICATION)
             self._server.session.kill(*(each.id for each in senders if each.host.rpartition(":")[0] not in wanted))
         return _confirmers(seen) == len(invited) and (not absent or absent <= set(self._cluster.off()))
@@ -226,7 +226,7 @@ class Primary:
             self._align_position(seen)
         self.pulse = self.pulse._replace(offers_copy=copies)
         if copies:
-            self._donor.offer(self._cluster.addresses().get(server.given.node, ""))
+            self._donor.offer(self._cluster.all_addresses().get(server.given.node, [""]))
         else:
             self._donor.close()
 

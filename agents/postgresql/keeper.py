@@ -114,7 +114,9 @@ class Keeper(Keeping):
             if self._primary.work(view, known, instance.copy.position):
                 self._changed_s = time.monotonic()
         if self._server.connection is not None:
-            self._upkeep.work(addresses.values(), hands_off=view.maintenance)
+            self._upkeep.work(
+                {each for own in self._cluster.all_addresses().values() for each in own}, hands_off=view.maintenance
+            )
         instance.backlog.send()
         self._open_checks()
 

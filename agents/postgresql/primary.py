@@ -42,6 +42,8 @@ _SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, stat
     restart_lsn, ssl FROM pg_get_replication_slots() LEFT JOIN pg_stat_replication sender ON sender.pid = active_pid
     LEFT JOIN pg_stat_ssl ON pg_stat_ssl.pid = active_pid
     WHERE starts_with(slot_name, '{SLOT_PREFIX}')"""
+_END_SENDERS: Final = f"""SELECT pg_terminate_backend(pid) FROM pg_stat_replication
+    WHERE pid IN (SELECT active_pid FROM pg_replication_slots WHERE starts_with(slot_name, '{SLOT_PREFIX}'))"""
 
 
 _LOWERED: Final = """SELECT 'synchronous_commit=' || reset_val FROM pg_settings
@@ -114,6 +116,7 @@ class Primary:
         waited, slack = self._read_list()
         self._finish_checkpoint()
         [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK)
+        self._end_cut_senders()
         running = {node for node, report in view.reports.items() if report.running}
         slots = keep_slots(server, view.nodes, running)
         senders = {node: each for node, each in slots.items() if each.node == node and each.flushed and node in running}
@@ -169,6 +172,11 @@ class Primary:
                     # Backends learn from the checkpointer that there is a list at all. A busy one reads it late, but
                     # before its next checkpoint.
                     self._begin_checkpoint(marking=True)
+
+    def _end_cut_senders(self) -> None:
+        """Free the slot of a standby whose link is cut, so that it returns over another one before it is dropped."""
+        if cut := ", ".join(f"'{each.partition('%')[0]}'" for each in self._cluster.cut_addresses()):
+            self._server.query(f"{_END_SENDERS} AND client_addr IN ({cut})")
 
     def _inspect(self, timeline: int) -> None:
         server, folder = self._server, self._server.folder

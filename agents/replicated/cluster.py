@@ -10,13 +10,12 @@ import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
 
 from agents import measurement
-from agents.replicated import facts, record, rules
+from agents.replicated import facts, links, record, rules
 from agents.replicated.account import privileged
 from agents.replicated.facts import Report
 from agents.replicated.given import Given
@@ -28,6 +27,8 @@ from crm.api.client import Client
 from crm.api.errors import ApiError
 
 TIMEOUT_S: Final = 10.0
+LINKS_S: Final = 1.0
+"""Time between two questions about the links, if there are several."""
 RULES_S: Final = 5.0
 """A rule about the time can begin or end a maintenance. The keeper notices that within this time."""
 
@@ -91,6 +92,7 @@ class Cluster:
         self._set = record.PROPERTY_SET.format(given.instance)
         self._report = f"{given.instance}-report"
         self._maintenance = ("", 0.0), False
+        self._links, self._links_due_s = links.Links(), 0.0
 
     def view(self) -> View:
         membership = self._call("membership")
@@ -121,17 +123,30 @@ class Cluster:
         return self._maintenance[1]
 
     def addresses(self) -> dict[str, str]:
-        """Return the address for replication of each node."""
+        """Return the address for replication of each node: the one on the best link that works."""
+        return {node: found[0] for node, found in self.usable_addresses().items()}
+
+    def usable_addresses(self) -> dict[str, list[str]]:
+        """Return the addresses at which each node can be reached now, the best first."""
+        hosts, now_s = self._hosts(), time.monotonic()
+        if any(len(each) > 1 for each in hosts.values()) and now_s >= self._links_due_s:
+            self._links_due_s = now_s + LINKS_S
+            with suppress(NotNow):  # The last answer stays.
+                self._links.see(self._call("messaging.query", name="links"), now_s)
+        return {node: self._links.usable(node, own, now_s) for node, own in hosts.items()}
+
+    def all_addresses(self) -> dict[str, list[str]]:
+        """Return every address with which each node may replicate."""
+        return {node: list(own.values()) for node, own in self._hosts().items()}
+
+    def cut_addresses(self) -> list[str]:
+        """Return the addresses of the other nodes on links that were cut at the last `usable_addresses`."""
+        return self._links.cut(self._hosts())
+
+    def _hosts(self) -> links.Hosts:
         with privileged():
             resolved = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())
-        links: dict[int, dict[str, str]] = {}
-        for node in resolved["nodes"]:
-            for number, endpoint in enumerate(node["endpoints"]):
-                host = resolved.get("hosts", {}).get(endpoint["host"], endpoint["host"])
-                with suppress(ValueError):  # a serial line, or a node that is not on this link
-                    links.setdefault(number, {})[node["name"]] = str(ip_address(host))
-        widest = sorted(links, key=lambda number: (-len(links[number]), number))
-        return (links[widest[0]] if widest else {}) | self._given.given_addresses
+        return links.hosts_in(resolved) | {node: {-1: each} for node, each in self._given.given_addresses.items()}
 
     def store(self, new: Record, view: View) -> None:
         """Replace the record of a view. Return only if it is on the disk of a node in each group that could go on."""
