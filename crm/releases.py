@@ -41,6 +41,10 @@ NEW_VALUES: Final[Mapping[str, tuple[str, str]]] = {
 }
 """Parameters that have learned a new form of value: a pattern that finds it, and its feature."""
 
+_LEAVE_UNFIT_NODE: Final = "meta leave-unfit-node"
+HARMLESS: Final = frozenset((_LEAVE_UNFIT_NODE,))
+"""Features that an older node may ignore. The set-ups write them, and must keep working during an upgrade."""
+
 _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
     # Only some of the builds that tell no release have these.
     UNTOLD: (
@@ -76,6 +80,7 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
         *_members("ocf:vigil:RoutedAddress", "rise"),
         _PREEMPT_DELAY,
     ),
+    "0.5.0": (_LEAVE_UNFIT_NODE,),
 }
 SINCE: Final[Mapping[str, str]] = {feature: release for release, added in _ADDED.items() for feature in added}
 """The first release of each feature. A parameter without a row is as old as its agent."""

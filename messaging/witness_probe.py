@@ -132,14 +132,7 @@ class WitnessProbe:
     def _choose(self) -> None:
         """Choose witnesses from the kernel's current tables. Keep the earlier ones if the tables offer none."""
         try:
-            tables = Tables(
-                [
-                    *witnesses.read_routes(kernel_text("/proc/net/route")),
-                    *witnesses.read_routes_v6(kernel_text("/proc/net/ipv6_route")),
-                ],
-                witnesses.read_neighbours(kernel_text("/proc/net/arp")),
-                witnesses.read_addresses(kernel_text("/proc/net/if_inet6")),
-            )
+            tables = kernel_tables()
         except ValueError as error:
             log.warning("the kernel's routes cannot be read: %s", error)
             return
@@ -186,6 +179,18 @@ class WitnessProbe:
             if who in known:
                 answers.add(who)
                 heard.set()
+
+
+def kernel_tables() -> Tables:
+    """Return the kernel's present tables. Raise ValueError if one has an unknown form."""
+    return Tables(
+        [
+            *witnesses.read_routes(kernel_text("/proc/net/route")),
+            *witnesses.read_routes_v6(kernel_text("/proc/net/ipv6_route")),
+        ],
+        witnesses.read_neighbours(kernel_text("/proc/net/arp")),
+        witnesses.read_addresses(kernel_text("/proc/net/if_inet6")),
+    )
 
 
 def has_carrier(interface: str) -> bool:

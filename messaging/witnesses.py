@@ -143,12 +143,26 @@ def choose(tables: Tables, *, own: Collection[str], members: Collection[str], re
     found: list[Witness] = []
     certain = False
     for interface in sorted(interfaces):
-        near = [route for route in tables.routes if route.interface == interface and route.gateway is not None]
-        gateways = {Witness(str(route.gateway), interface) for route in near if str(route.gateway) not in strangers}
-        others = {each for each in tables.neighbours if each.interface == interface and each.address not in strangers}
-        certain = certain or bool(gateways)
-        found += heapq.nsmallest(MAX_WITNESSES, gateways or others)
+        near, are_gateways = on_interface(tables, interface, strangers)
+        certain = certain or are_gateways
+        found += near
     return Outlook(tuple(found), certain, tuple(sorted(interfaces)))
+
+
+def on_interface(tables: Tables, interface: str, excluded: Collection[str]) -> tuple[list[Witness], bool]:
+    """Return the witnesses on one interface, and whether they are gateways. `excluded`: the cluster's own addresses."""
+    near = [route for route in tables.routes if route.interface == interface and route.gateway is not None]
+    gateways = {Witness(str(route.gateway), interface) for route in near if str(route.gateway) not in excluded}
+    others = {each for each in tables.neighbours if each.interface == interface and each.address not in excluded}
+    return heapq.nsmallest(MAX_WITNESSES, gateways or others), bool(gateways)
+
+
+def interface_of(tables: Tables, address: str) -> str:
+    """Return the interface that reaches an address directly; "" if there is none.
+
+    The interface that has the address does not count. It may be a virtual one that only the holder has.
+    """
+    return min(_interfaces(Tables(tables.routes, (), {}), _numbers([address])), default="")
 
 
 def _numbers(addresses: Collection[str]) -> list[IPv4Address | IPv6Address]:

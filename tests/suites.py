@@ -43,7 +43,7 @@ _ROWS = {
     "labs simulations storage": "messaging crm/daemon",
     "labs simulations databases folders storage": "crm/policy/replicas",
     "labs simulations contracts storage": "fencing",
-    "labs simulations databases folders": "crm/policy crm/rehearsal crm/verbs",
+    "labs simulations databases folders": "crm/fitness crm/policy crm/rehearsal crm/verbs",
     "labs simulations console": "crm/commands crm/editing crm/why",
     "labs contracts": "agents/alerts agents/built_in agents/sdk agents/workbench crm/executor crm/tools",
     "labs contracts storage": "crm/tools/dlm_fence.py",

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Final
 
+from agents import mount_table
 from agents.conditions.obstacle import Obstacle, Unmet
 
 LOW_SHARE: Final = 0.1
@@ -25,7 +26,8 @@ RELIEF: Final = 1.2
 FAILED: Final = "failed"
 """The item of a disk that is read-only or lost. That is another fault than a lack of room."""
 MOUNTINFO: Final = Path("/proc/self/mountinfo")
-_LOST: Final = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.EHOSTDOWN)
+LOST: Final = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.EHOSTDOWN)
+"""The errors of a disk or a file server that has gone."""
 _READ_ONLY_AFTER_ERRORS: Final = ("ext2", "ext3", "ext4", "btrfs", "f2fs", "ocfs2")
 
 
@@ -62,7 +64,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
             place, disk = Path(os.path.realpath(path)), os.statvfs(path)
             _ask_file_system(path)
         except OSError as error:  # Other conditions say whether it has to exist.
-            if error.errno in _LOST:
+            if error.errno in LOST:
                 cause = f"the disk of {path} is lost: {error.strerror}"
                 found[path] = Obstacle(Unmet.DISK_FULL, cause, "the kernel says why", "dmesg", path, item=FAILED)
             continue
@@ -89,7 +91,5 @@ def _was_writable(point: str) -> bool:
 
 def _mount(point: str) -> tuple[str, bool]:
     """Return the type of the uppermost file system at a mount point, and whether it was mounted for writing."""
-    for words in map(bytes.split, reversed(MOUNTINFO.read_bytes().splitlines())):
-        if words[4].decode("unicode_escape").encode("latin-1") == os.fsencode(point):  # A blank is \040 there.
-            return os.fsdecode(words[words.index(b"-", 6) + 1]), words[5].startswith(b"rw")
-    return "", False
+    found = mount_table.read(MOUNTINFO).get(point)
+    return (found.kind, found.writable) if found else ("", False)

@@ -316,6 +316,13 @@ RESOURCE_META: Final = _table(
         "false",
         "Whether the mandatory orderings before its start are needs. Their outage then excuses its failures.",
     ),
+    Option(
+        "leave-unfit-node",
+        BOOLEAN,
+        "false",
+        "Whether the service leaves a node that has lost its network or a disk, if a spare is fit. A node that cannot "
+        "stop it is fenced early.",
+    ),
     Option("client-check", BOOLEAN, "true", "Whether other nodes keep asking the service at its address."),
     Option("accepted-conditions", TEXT, "", "Codes of unmet conditions that are no finding, such as `nodes-differ`."),
     Option(

@@ -18,7 +18,7 @@ from crm.commands.goals import Goal, Want
 from crm.editing import move_leases
 from crm.policy.model import Clone
 from crm.policy.reasons.facts import BAN
-from crm.verbs import failures, hands_off, lifecycle, moves, nodes
+from crm.verbs import failures, generated, hands_off, lifecycle, moves, nodes
 from crm.verbs.resources import find, state_in
 from crm.verbs.target import read
 
@@ -113,6 +113,25 @@ def unmanage(*resources: str) -> SetMeta:
 
 def end_maintenance(*resources: str) -> SetMeta:
     return SetMeta(resources, "maintenance", "false")
+
+
+@dataclass(frozen=True)
+class RenewDefaults(Command[dict[str, list[str]]]):
+    """Gives services the meta-attributes that new ones get. Without names: those that earlier releases have written."""
+
+    forms: ClassVar = (
+        Form("resource renew-defaults", "Let the older services leave unfit nodes"),
+        Form("resource renew-defaults RESOURCES...", "Let {resources} leave unfit nodes"),
+    )
+
+    resources: tuple[str, ...] = ()
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return self.resources
+
+    def run(self, target: Target, author: Author) -> dict[str, list[str]]:
+        return at_once(target, author, lambda copy: generated.renew(copy.load(), self.resources))
 
 
 @dataclass(frozen=True)

@@ -82,6 +82,10 @@ class ConditionChecks:
         elif record["event"] == "view":
             self._node.conditions.keep(self._members().values())
 
+    def folders_of(self, primitive: str) -> list[str]:
+        """Return the places of a primitive's data that only its inspection knows."""
+        return [path for each in self._rounds.results_of(primitive) for path in each.folders]
+
     async def repeat(self, call: Call) -> dict[str, Any]:
         """Repeat a rare check now, because a client has had another result. Only the DC checks the fencing."""
         call.only("kind")
@@ -198,7 +202,7 @@ class ConditionChecks:
 
     async def _room(self, entry: Entry) -> None:
         subject, given = entry.check.subject, entry.check.given
-        used = [path for each in self._rounds.results_of(subject) for path in each.folders]
+        used = self.folders_of(subject)
         used += given["mounts"] if self._me in self._availability.places(subject) else ()
         look = partial(room.inspect, given["written"], used, {each.path for each in entry.result.obstacles})
         self._end(entry, Result(await in_loose_thread(look) if used or given["written"] else ()))

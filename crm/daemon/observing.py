@@ -25,9 +25,11 @@ from crm.daemon.availability import Recorder
 from crm.daemon.condition_checks import ConditionChecks
 from crm.daemon.drbd_watch import DrbdWatch
 from crm.daemon.eventlog import EventLog, Files, Record
+from crm.daemon.fitness import Fitness
 from crm.daemon.health_alerts import HealthAlerts
 from crm.daemon.metrics import Collector, Server
 from crm.daemon.node import Node
+from crm.daemon.probes import Probes
 from crm.daemon.window_checks import WindowChecks
 from crm.events import follow, given_reasons, select
 
@@ -59,6 +61,7 @@ class Observers:
         self._availability = Recorder(node, self._health.on_sighting)
         self._conditions = ConditionChecks(node, self._availability)
         node.journal.listeners.append(self._conditions.on_record)
+        self._fitness = Fitness(node, Probes(settings.run_dir), self._conditions.folders_of)
         self._recalling: asyncio.Task[None] | None = None
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
@@ -74,12 +77,14 @@ class Observers:
         """Start the availability record, and the HTTP server for metrics if one is configured."""
         self._availability.start()
         self._conditions.start()
+        self._fitness.start()
         self._recalling = asyncio.create_task(self._recall_reasons())
         if self._server is not None:
             await self._server.start()
 
     async def close(self) -> None:
         """Close all observers after the node has left, within their time limits."""
+        await self._fitness.close()
         await self._conditions.close()
         await self._availability.close()
         if self._server is not None:

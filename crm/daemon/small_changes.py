@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from crm.cib import xml
+from crm.cib import node_faults, xml
 from crm.daemon.documents import pieces_of
 from crm.policy.model import FenceNode, Group, NodeKind, Primitive
 from crm.policy.related import related
@@ -190,6 +190,7 @@ def _is_plain(transition: Transition) -> bool:
         and not options.shutdown_lock
         and not state.unfencing_in_use
         and not _fences(state)
+        and not any(node_faults.ATTRIBUTE in node.attributes for node in state.nodes)
         and not state.problems
         and all(node.kind is NodeKind.CLUSTER and node.online and not node.unclean for node in state.nodes)
         and not any(rsc.removed for rsc in state.all_resources)

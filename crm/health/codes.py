@@ -28,6 +28,7 @@ class Code(StrEnum):
     MULTIPLE_ACTIVE = "multiple-active"
     OPERATION_FAILED = "operation-failed"
     SLOW_STOP = "slow-stop"
+    DEFAULTS_OUTDATED = "defaults-outdated"
     NO_SPARE_NODE = "no-spare-node"
     NO_PROMOTABLE_STANDBY = "no-promotable-standby"
     UNEXPECTED_COPY = "unexpected-copy"
@@ -73,6 +74,8 @@ class Code(StrEnum):
     NODE_MISNAMED = "node-misnamed"
     NODE_REFUSED = "node-refused"
     NODE_HELD_UP = "node-held-up"
+    NODE_UNFIT = "node-unfit"
+    NODE_RECOVERING = "node-recovering"
     REMOTE_UNWATCHED = "remote-unwatched"
 
     NO_QUORUM = "no-quorum"
@@ -134,6 +137,7 @@ _failover = partial(Row, Impact.FAILOVER, Heading.FAILOVER)
 _fencing = partial(Row, Impact.FAILOVER, Heading.FENCING, becomes=_BAD_FENCING)
 _node = partial(Row, Impact.FAILOVER, Heading.NODES)
 _absence = partial(_node, told_as=Code.NODE_OFFLINE, listed_as="not online")
+_unfit = partial(_outage, evidence=Evidence.NODE, update=InUpdate.STOPS)
 _risk = partial(Row, evidence=Evidence.MEMBER, update=InUpdate.STOPS, remedy=_DOCTOR, acceptable=Level.ERROR)
 
 ROWS: Final[Mapping[str, Row]] = {
@@ -161,6 +165,7 @@ ROWS: Final[Mapping[str, Row]] = {
         listed_as="failed",
     ),
     Code.SLOW_STOP: Row(Impact.OTHER, Heading.CONFIGURATION, Evidence.NODE, incidental=True),
+    Code.DEFAULTS_OUTDATED: Row(Impact.OTHER, Heading.CONFIGURATION, patience=Patience.NEVER, incidental=True),
     Code.NO_SPARE_NODE: _failover(Evidence.NODE, _NO_SPARE),
     Code.NO_PROMOTABLE_STANDBY: _failover(
         Evidence.STANDBY, _LAGS, becomes=(Code.REPLICA_BEHIND, Code.REPLICA_BANNED, Code.SPLIT_BRAIN)
@@ -213,6 +218,8 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.NODE_MISNAMED: _node(Evidence.NODE),
     Code.NODE_REFUSED: _node(Evidence.NODE),
     Code.NODE_HELD_UP: Row(Impact.OTHER, Heading.WORK, update=InUpdate.STOPS, without_quorum=True),
+    Code.NODE_UNFIT: _unfit(Heading.PROCESSES),
+    Code.NODE_RECOVERING: _failover(patience=Patience.NEVER, remedy=NOTHING, incidental=True),
     Code.REMOTE_UNWATCHED: _node(after=After.ABSENCE),
     # quorum and daemons
     Code.NO_QUORUM: _no_start(Heading.QUORUM, remedy=_DOCTOR, without_quorum=True),
@@ -270,6 +277,8 @@ _BY_CONDITION: Final[Mapping[tuple[str, str], Row]] = {
     (Code.NEXT_FAULT_RISK, "disk"): _risk(Impact.DATA, Heading.DISKS, after=After.DISK),
     (Code.NEXT_FAULT_RISK, "unsaved"): _risk(Impact.DATA, Heading.DISKS, after=After.DISK),
     (Code.NEXT_FAULT_RISK, "tie-breaker"): _risk(Impact.FAILOVER, Heading.FAILOVER, after=After.ABSENCE),
+    (Code.NODE_UNFIT, "network"): _unfit(Heading.NETWORK),
+    (Code.NODE_UNFIT, "disk"): _unfit(Heading.DISKS),
     (Code.FILES_NOT_COPIED, "not-copied"): _data(Evidence.CHECK, After.DISK),
     (Code.DAEMON_DOWN, "no-supervisor"): replace(ROWS[Code.DAEMON_DOWN], evidence=Evidence.CHECK, check="node"),
     (Code.CONDITION_UNMET, "keepalived"): replace(ROWS[Code.CONDITION_UNMET], check="holder"),
@@ -279,7 +288,7 @@ _BY_CONDITION: Final[Mapping[tuple[str, str], Row]] = {
     # An accessory should run on the nodes that are left.
     (Code.SERVICE_DEGRADED, "accessory"): replace(ROWS[Code.SERVICE_DEGRADED], after=After.DISK),
 }
-"""Some released codes cover faults of different kinds."""
+"""Some codes cover faults of different kinds."""
 
 
 def row_of(code: str, condition: str = "") -> Row:

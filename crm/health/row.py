@@ -59,6 +59,8 @@ class Heading(StrEnum):
     FAILOVER = "failover"
     FENCING = "fencing"
     DISKS = "disks"
+    NETWORK = "network"
+    PROCESSES = "processes"
     ROUTES = "routes"
     CHECKS = "checks"
     CONFIGURATION = "configuration"

@@ -53,6 +53,7 @@ from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
 from crm.policy.render.summary import Summary, summarize
 from crm.policy.state import unpack
+from crm.policy.unfit import with_unfit_avoided
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -168,7 +169,8 @@ def schedule(
         refused_migrations.hold(state, held)
         constraints = read_constraints(state)
         safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
-        return state, replace(constraints, locations=safe)
+        constraints = replace(constraints, locations=safe)
+        return state, replace(constraints, locations=with_unfit_avoided(state, constraints))
 
     place = partial(assign, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
     held: frozenset[str] = frozenset()

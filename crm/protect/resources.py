@@ -21,6 +21,7 @@ from crm.editing.grammar.statements import parse
 from crm.editing.grammar.words import quote
 from crm.policy.inject import child
 from crm.protect.service import LEAVING, ONLY_ON, Service, constraint, ids, only_on, services
+from crm.verbs import generated
 from crm.verbs.lifecycle import resource_in
 
 if TYPE_CHECKING:
@@ -30,8 +31,8 @@ MARGIN_S: Final = 30
 """Time beyond systemd's own limits. systemd must kill a unit before the cluster gives up, and fences the node."""
 LEAST_S: Final = 100
 """The timeout that is advised for all units. A shorter one would gain nothing."""
-RETRY: Final = "60s"
-"""The `failure-timeout`. Without one, a service that has failed to start on all nodes would wait for a person."""
+STICKY: Final = {"resource-stickiness": "1"}
+"""Without stickiness, the cluster could move a service that it has just found running."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,10 +111,7 @@ def new_group(configuration: Configuration, name: str, member: str) -> None:
     root = configuration.root
     configuration.apply(parse(f"group {name} {member}"), Mode.CREATE)
     group = resource_in(root, name)
-    # Without stickiness, the cluster could move a service that it has just found running.
-    for option, value in {"resource-stickiness": "1", "failure-timeout": RETRY}.items():
-        if not Reader(root).meta(group, option).given:
-            nvpairs.put(root, group, META, option, value)
+    generated.give(root, group, {**STICKY, **generated.SERVICE})
 
 
 def _unit(configuration: Configuration, unit: str, element: _Element | None, start_s: int, stop_s: int) -> _Element:

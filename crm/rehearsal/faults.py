@@ -14,11 +14,17 @@ MAX_SPLITS: Final = 64
 
 Their number doubles with each node. Larger clusters only get the splits that cut off one or two nodes.
 """
+HALF_DEAD: Final = {
+    "cable": "{} loses its cable, but not its second link",
+    "disk": "the disks of {} fail",
+    "hung-disk": "the disks of {} hang",
+}
+"""The kinds of faults after which a node keeps its heartbeats, with their words."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Fault:
-    """One fault. `kind`: node, resource, tie-breaker or network.
+    """One fault. `kind`: node, resource, tie-breaker, network, or one of `HALF_DEAD`.
 
     `what`: its name; for the network, the nodes of one half, separated by commas.
     """
@@ -36,7 +42,7 @@ class Fault:
                 return f"{self.what} fails on {self.node}"
             case "network":
                 return f"{self.what.replace(',', ' and ')} cut off from the others"
-        return "the tie-breaker is lost"
+        return HALF_DEAD.get(self.kind, "the tie-breaker is lost").format(self.what)
 
 
 @dataclass(frozen=True, slots=True)

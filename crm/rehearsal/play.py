@@ -115,6 +115,8 @@ class Stage:
     """Hosts and disks that answer no more."""
     doubts: tuple[Doubt, ...] = ()
     """Attributes that the result depends on, and whose values are not known."""
+    stuck: Mapping[str, str] = field(default_factory=dict)
+    """The primitives that stay on a node without its network or disk, each with the reason."""
 
 
 Waiting = tuple[Action, Sequence[Action]]

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from agents.known import FOLDERS
-from crm.cib import acceptances
+from crm.cib import acceptances, node_faults
 from crm.health.finding import worst_first
 from crm.health.row import Level
 from crm.policy.replicas import folders
@@ -19,7 +19,7 @@ from crm.rehearsal.votes import Votes
 from crm.verbs import quorum, replication
 from crm.verbs.fence_survey import survey
 from crm.verbs.resources import state_in, state_of
-from crm.verbs.status import conditions
+from crm.verbs.status import conditions, unfit
 from crm.verbs.target import read
 from crm.verbs.unmet import Results
 
@@ -40,7 +40,7 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
     standing, names = quorum.standing(answer)
     watchdogs = quorum.messaging(target, "watchdog")
     votes = Votes({name: number for number, name in names.items()}, standing, resets=bool(watchdogs["own"].get("open")))
-    unmet = _apply_conditions(cib, target.call("status"))
+    unmet = (*_unfit_nodes(cib), *_apply_conditions(cib, target.call("status")))
     return replace(
         _question(cib, votes, double),
         unmet=unmet,
@@ -49,6 +49,13 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
         survey=survey(target, read(target)),
         losses=_losses(target) if cib.xpath("configuration/resources//*[@type=$type]", type=FOLDERS.type) else (),
     )
+
+
+def _unfit_nodes(cib: _Element) -> list[str]:
+    """Return sentences about the faults that nodes have now. A service that has no other node still goes there."""
+    if not cib.xpath("status/node_state/transient_attributes//nvpair[@name=$name]", name=node_faults.ATTRIBUTE):
+        return []
+    return [each.cause for each in unfit.read(state_in(cib)) if each.severity is not Level.NOTICE]
 
 
 def _apply_conditions(cib: _Element, about: Mapping[str, Any]) -> tuple[str, ...]:

@@ -59,6 +59,8 @@ class _Groups:
 
 
 def _reason(stage: Stage, explanation: Explanation, part: str) -> str:
+    if part in stage.stuck:
+        return stage.stuck[part]
     rsc = explanation.resource(part)
     if held := sorted({node.name for node in rsc.active_nodes} & stage.unfenced):
         wrong = "; ".join(stage.survey.known.wrong_about(held[0]))

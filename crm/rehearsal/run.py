@@ -15,7 +15,7 @@ from crm.policy.forecast import agent_decides
 from crm.policy.related import related
 from crm.policy.schedule import without_collection
 from crm.policy.state import unpack
-from crm.rehearsal import faults, outcome, play, present
+from crm.rehearsal import faults, half_dead, outcome, play, present
 from crm.rehearsal.faults import Fault, Unwatched
 from crm.rehearsal.needs import Needs
 from crm.rehearsal.outcome import Effect, Outcome, Outcomes
@@ -47,6 +47,8 @@ class Question:
     """Sentences about the files that a crash would lose now."""
     unmet: tuple[str, ...] = ()
     """Sentences about the conditions that do not hold, or are unknown."""
+    half_dead: bool = False
+    """Whether to play only the faults after which a node keeps its heartbeats."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,10 +122,14 @@ class Rehearser:
         self.start, self.state = play.begin(question.cib, question.now, question.votes, question.survey)
         self.services = outcome.services(question.cib)
         self.faults, self.unwatched = faults.of(self.state, tie_breaker=question.tie_breaker)
+        if question.half_dead:
+            self.faults = half_dead.faults(self.state)
         self.related = related(question.cib)
         self._needs = Needs(self.state, self.services)
 
     def after(self, stage: Stage, fault: Fault) -> Stage:
+        if fault.kind in faults.HALF_DEAD:
+            return half_dead.after(stage, fault, self.question.now, self.question.votes, self.question.times)
         return play.play(
             stage, fault, self.question.now, self.question.votes, self.question.times, self.question.tie_hosts
         )

@@ -11,7 +11,7 @@ RECIPES: Final[dict[str, dict[str, str]]] = {
 %% nic? eth0: the interface
 %% resource? shop: the service that it moves with
 primitive {id} ocf:heartbeat:IPaddr2 \\
-  params ip={ip} [[cidr_netmask={cidr_netmask}]] [[nic={nic}]] \\
+  params ip={ip} [[cidr_netmask={cidr_netmask}]] [[nic={nic}]] meta @service@ \\
   op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s[[
 colocation {id}-with-service inf: {id} {resource}]]
 """,
@@ -35,10 +35,10 @@ colocation {id}-with-service inf: {id} {resource}]]
 [[ router_as={router_as}]][[ area={area}]][[ hello={hello}]][[ bfd={bfd}]][[ daemon={daemon}]][[ password={secret}]]\
 [[ \\
   op start timeout=60s op stop timeout=60s op monitor interval=10s timeout=30s
-clone {sessions} {new} meta interleave=true
+clone {sessions} {new} meta interleave=true @retry@
 ]]primitive {id} ocf:vigil:RoutedAddress params ip={ip}[[ check={check}]][[ directors={directors}]] \\
 [[  op start timeout=60s op stop timeout=60s op monitor interval=10s timeout=30s
-clone {clone} {id} meta interleave=true
+clone {clone} {id} meta interleave=true @retry@
 ]][[  meta migration-threshold=1 failure-timeout=30s op monitor interval=2s timeout=20s
 location {id}-with-session {id} rule 100000: {connected} eq 1
 ]][[order {id}-after-routing Optional: {sessions} {top}
@@ -52,7 +52,7 @@ order {id}-after-service Mandatory: {after} {top}:start]]
 %% fstype ext4: its type
 %% options? noatime: of mount
 primitive {id} ocf:heartbeat:Filesystem \\
-  params device={device} directory={directory} fstype={fstype} [[options={options}]] \\
+  params device={device} directory={directory} fstype={fstype} [[options={options}]] meta @retry@ \\
   op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 """,
         "lvm": """A volume group that is active on one node, or shared by all
@@ -61,13 +61,13 @@ primitive {id} ocf:heartbeat:Filesystem \\
 %% vg_access_mode=system_id: what protects it; lvmlockd for a shared group
 %% activation_mode? shared: with lvmlockd, for a clone below GFS2
 primitive {id} ocf:heartbeat:LVM-activate \\
-  params vgname={vgname} vg_access_mode={vg_access_mode} [[activation_mode={activation_mode}]] \\
+  params vgname={vgname} vg_access_mode={vg_access_mode} [[activation_mode={activation_mode}]] meta @retry@ \\
   op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s
 """,
         "service": """Any unit of systemd, without an address (crm protect sets up both)
 %% id: the resource
 %% unit nginx: the unit, without .service
-primitive {id} systemd:{unit} \\
+primitive {id} systemd:{unit} meta @service@ \\
   op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=100s
 """,
         "connectivity": """Services leave a node that has lost the network
@@ -77,7 +77,7 @@ primitive {id} systemd:{unit} \\
 primitive {id} ocf:pacemaker:ping \\
   params host_list={hosts} multiplier=1000 dampen=5s \\
   op monitor interval=10s timeout=60s op start timeout=60s
-clone c-{id} {id}
+clone c-{id} {id} meta @retry@
 location {id}-{resource} {resource} rule -inf: not_defined pingd or pingd number:lt 1
 """,
         "link": """A service address leaves a node whose cable is unplugged
@@ -87,7 +87,7 @@ location {id}-{resource} {resource} rule -inf: not_defined pingd or pingd number
 primitive {id} ocf:heartbeat:ethmonitor \\
   params interface={nic} name={id} link_status_only=true repeat_count=1 repeat_interval=1 \\
   op start timeout=60s op monitor interval=2s timeout=60s
-clone c-{id} {id}
+clone c-{id} {id} meta @retry@
 location {id}-{resource} {resource} rule -inf: {id} eq 0
 """,
     },
@@ -102,7 +102,7 @@ primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
 primitive {id}-server ocf:heartbeat:apache \\
   params configfile={configfile} [[statusurl={statusurl}]] \\
   op start timeout=40s op stop timeout=60s op monitor interval=10s timeout=20s
-group {id} {id}-ip {id}-server
+group {id} {id}-ip {id}-server meta @service@
 """,
         "nginx": """The nginx web server behind its own address; see also: crm protect
 %% id=web: the group
@@ -112,7 +112,7 @@ primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
   op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s
 primitive {id}-server ocf:heartbeat:nginx params configfile={configfile} \\
   op start timeout=60s op stop timeout=60s op monitor interval=10s timeout=30s
-group {id} {id}-ip {id}-server
+group {id} {id}-ip {id}-server meta @service@
 """,
         "haproxy": """The HAProxy load balancer behind its own address; see also: crm protect
 %% id=lb: the group
@@ -120,7 +120,7 @@ group {id} {id}-ip {id}-server
 primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
   op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s
 primitive {id}-haproxy systemd:haproxy op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=100s
-group {id} {id}-ip {id}-haproxy
+group {id} {id}-ip {id}-haproxy meta @service@
 """,
         # Clients of version 4 reclaim locks only within the same scope, and those of version 3 only after a notice from
         # the server's address. On Debian, the agent does not stop nfsdcld, which has a file open on the storage.
@@ -148,7 +148,7 @@ primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
   op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s[[
 primitive {id}-notify-{name} ocf:heartbeat:nfsnotify params source_host={name} \\
   op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s]]
-group {id} {id}-fs {id}-server {id}-clients {id}-export {id}-ip[[ {id}-notify-{name}]][[
+group {id} {id}-fs {id}-server {id}-clients {id}-export {id}-ip[[ {id}-notify-{name}]] meta @service@[[
 colocation {id}-where-promoted inf: {id} {mirror}:Promoted
 order {id}-after-promotion Mandatory: {mirror}:promote {id}:start]][[
 colocation {id}-with-volume inf: {id} {lvm}
@@ -163,9 +163,9 @@ order {id}-after-volume Mandatory: {lvm} {id}]]
 primitive {id}-drbd ocf:linbit:drbd params drbd_resource={drbd_resource} \\
   op start timeout=240s op stop timeout=100s op promote timeout=90s op demote timeout=90s \\
   op monitor interval=29s role=Promoted timeout=20s op monitor interval=31s role=Unpromoted timeout=20s
-clone {id}-mirror {id}-drbd meta promotable=true promoted-max=1 clone-max=2 notify=true[[
+clone {id}-mirror {id}-drbd meta promotable=true promoted-max=1 clone-max=2 notify=true @retry@[[
 primitive {id}-fs ocf:heartbeat:Filesystem params device={device} directory={directory} fstype={fstype} \\
-  op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
+  meta @retry@ op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 colocation {id}-where-promoted inf: {id}-fs {id}-mirror:Promoted
 order {id}-after-promotion Mandatory: {id}-mirror:promote {id}-fs:start]]
 """,
@@ -173,7 +173,7 @@ order {id}-after-promotion Mandatory: {id}-mirror:promote {id}-fs:start]]
 %% id: the resource
 %% config /srv/vm/one.xml: its definition, the same file on all nodes
 primitive {id} ocf:heartbeat:VirtualDomain params config={config} migration_transport=ssh \\
-  meta allow-migrate=true \\
+  meta allow-migrate=true @service@ \\
   op start timeout=120s op stop timeout=180s op monitor interval=30s timeout=30s \\
   op migrate_to timeout=300s op migrate_from timeout=300s
 """,
@@ -186,7 +186,7 @@ primitive {id} ocf:heartbeat:VirtualDomain params config={config} migration_tran
 %% password: of that user
 primitive fence-{node} stonith:fence_ipmilan \\
   params ip={ip} username={username} password={password} lanplus=true pcmk_host_list={node} \\
-  op monitor interval=120s timeout=60s
+  meta @retry@ op monitor interval=120s timeout=60s
 location fence-{node}-elsewhere fence-{node} -inf: {node}
 """,
     },

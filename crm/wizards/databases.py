@@ -8,8 +8,8 @@ _COMMON: Final = """
 %% primary? n1: the node whose data are used; else the one that has any
 """
 _ADDRESS: Final = """
-clone {id}-copies {id} meta promotable=true notify=true failure-timeout=60s [[clone-max={count}]]
-primitive {id}-ip ocf:vigil:IPaddr params ip={ip} op monitor interval=10s timeout=20s
+clone {id}-copies {id} meta promotable=true notify=true @service@ [[clone-max={count}]]
+primitive {id}-ip ocf:vigil:IPaddr params ip={ip} meta @retry@ op monitor interval=10s timeout=20s
 colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
 order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start
 """
@@ -18,12 +18,12 @@ order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start
 _WITH_KEEPER: Final = """\
   op start timeout=60s op stop timeout=120s op promote timeout=300s op demote timeout=120s \\
   op monitor interval=1s role=Promoted timeout=30s op monitor interval=2s role=Unpromoted timeout=30s
-clone {id}-copies {id} meta promotable=true failure-timeout=60s [[clone-max={count}]]
-primitive {id}-ip ocf:vigil:IPaddr params ip={ip} op monitor interval=10s timeout=20s
+clone {id}-copies {id} meta promotable=true @service@ [[clone-max={count}]]
+primitive {id}-ip ocf:vigil:IPaddr params ip={ip} meta @retry@ op monitor interval=10s timeout=20s
 colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
 order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start symmetrical=false
 order {id}-demoted-first Optional: {id}-copies:demote {id}-ip:stop symmetrical=false
-[[primitive {id}-read-ip ocf:vigil:IPaddr params ip={read_ip} meta resource-stickiness=1 \\
+[[primitive {id}-read-ip ocf:vigil:IPaddr params ip={read_ip} meta resource-stickiness=1 @service@ \\
   op monitor interval=10s timeout=20s
 location {id}-read-ip-with-copy {id}-read-ip \\
   rule -inf: replication-{id} ne entitled and replication-{id} ne witness and replication-{id} ne blocked \\
@@ -57,7 +57,7 @@ primitive {id} ocf:vigil:MariaDB \\
   op monitor interval=10s role=Promoted timeout=60s op monitor interval=11s role=Unpromoted timeout=60s
 primitive {id}-delay ocf:vigil:Replication params resource={id} service=redis password=lrm:// \\
   op monitor interval=10s timeout=20s
-clone {id}-delays {id}-delay [[meta clone-max={count}]]
+clone {id}-delays {id}-delay meta promotable=false @retry@ [[clone-max={count}]]
 order {id}-repaired-first Optional: {id}-delays {id}-copies symmetrical=false"""
     + _ADDRESS,
 }

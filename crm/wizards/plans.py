@@ -90,7 +90,7 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
         "servers": " ".join((first, *others)),
         "primary": first,
     }
-    text = of_database(recipe, values, shared, list(found))
+    text = of_database(recipe, values, shared, list(found), cib)
     steps = (
         f"{first} provides {'its data' if found[first].has_data else 'an empty database'}.",
         *(
@@ -131,7 +131,9 @@ def of_statements(cib: _Element, recipe: Recipe, values: Mapping[str, str], mode
     settings, service = Reader(cib), values.get("resource", "")
     promotable = {each.get("id") for each in cib.iterfind("configuration/resources/*") if settings.is_promotable(each)}
     is_address = (recipe.name, recipe.category) == ("virtual-ip", "Basic")
-    text = recipe.fill(values, {"resource": f"{service}:Promoted"} if is_address and service in promotable else None)
+    text = recipe.fill(
+        values, {"resource": f"{service}:Promoted"} if is_address and service in promotable else None, cib
+    )
     configuration = Configuration(cib)
     try:
         configuration.apply(parse(text), Mode.CREATE)
@@ -158,7 +160,7 @@ def _of_routed_address(cib: _Element, recipe: Recipe, values: Mapping[str, str],
         return replace(
             _writing(recipe, values, "", mode), warnings=(f"{given['id']} is set up already, so nothing is changed",)
         )
-    text = recipe.fill(values, found)
+    text = recipe.fill(values, found, cib)
     if not found["secret"]:
         return _writing(recipe, values, text, mode)
     absent = (node.name for node in state_in(cib).nodes if not node.online)
@@ -243,9 +245,15 @@ def _of_room(target: Target, request: Mapping[str, str], first: str) -> Iterator
             yield f"{node}: a copy needs {size_text(needed)}, and its data folder has {size_text(each.free_bytes)} free"
 
 
-def of_database(recipe: Recipe, values: Mapping[str, str], found: Mapping[str, str], servers: Sequence[str]) -> str:
+def of_database(
+    recipe: Recipe,
+    values: Mapping[str, str],
+    found: Mapping[str, str],
+    servers: Sequence[str],
+    cib: _Element | None = None,
+) -> str:
     """Return the statements for a database on these servers. `found`: the values from their inspection."""
-    text = recipe.fill(values, {**found, "count": str(len(servers))})
+    text = recipe.fill(values, {**found, "count": str(len(servers))}, cib)
     return text + _only_on(recipe.complete(values)["id"], text, servers)
 
 

@@ -3,6 +3,7 @@
 A recipe is a text. Its first line is the title. Lines `%% NAME? EXAMPLE: description` are parameters. `?` marks an
 optional one; `%% NAME=DEFAULT: ...` has a default. The rest are statements of the configure language, with `{NAME}` in
 the place of a value. A part in `[[ ]]` is only used if all its parameters have values.
+`@service@` and `@retry@` stand for the meta-attributes of `crm.verbs.generated`.
 Further recipes are `*.recipe` files in the folders that `--scriptdir` names.
 """
 
@@ -13,16 +14,21 @@ import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
+from crm.verbs import generated
 from crm.verbs.problems import VerbError
 from crm.wizards import builtin, databases
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
 
 _DATABASE: Final = "Database"
 _PARAMETER: Final = re.compile(r"%%\s*([\w-]+)(\??)(?:=(\S*))?(?:\s+([^:]*))?:\s*(.*)")
 _SLOT: Final = re.compile(r"\{([\w-]+)\}")
 _OPTIONAL: Final = re.compile(r"\[\[(.*?)\]\]", re.DOTALL)
+_DEFAULTS: Final = re.compile(r"( meta)? @(service|retry)@")
 
 
 class WizardError(VerbError):
@@ -75,11 +81,23 @@ class Recipe:
             raise WizardError(f"{self.name} needs something else", tuple(problems))
         return values
 
-    def fill(self, given: Mapping[str, str], found: Mapping[str, str] | None = None) -> str:
-        """Return the statements with these values, and with those that were found on the nodes. Raise WizardError."""
+    def fill(
+        self, given: Mapping[str, str], found: Mapping[str, str] | None = None, cib: _Element | None = None
+    ) -> str:
+        """Return the statements with these values, and with those that were found on the nodes. Raise WizardError.
+
+        `cib`: the cluster, whose `rsc_defaults` outrank the usual meta-attributes.
+        """
         values = {**self.complete(given), **(found or {})}
-        text = _OPTIONAL.sub(lambda part: part[1] if all(map(values.get, _SLOT.findall(part[1]))) else "", self.text)
+        text = _DEFAULTS.sub(lambda mark: _defaults(mark[1] or "", mark[2], cib), self.text)
+        text = _OPTIONAL.sub(lambda part: part[1] if all(map(values.get, _SLOT.findall(part[1]))) else "", text)
         return _SLOT.sub(lambda slot: _quoted(values[slot[1]]), text)
+
+
+def _defaults(keyword: str, kind: str, cib: _Element | None) -> str:
+    """Return the text for a mark. The keyword `meta` before it goes, too, if no attribute is left."""
+    words = generated.words(cib, generated.SERVICE if kind == "service" else generated.RETRY)
+    return f"{keyword} {words}" if words else ""
 
 
 def _quoted(value: str) -> str:

@@ -11,16 +11,19 @@ from shipped_sites import FOLLOWS
 from agents.replicated.record import PROPERTY, Record
 from crm.cib import nvpairs
 from crm.policy.agent_values.effects import Effects
-from crm.policy.inject import child
+from crm.policy.inject import OperationSpec, child
 from crm.policy.model import Clone, Primitive
 from crm.policy.replicas import records
 from crm.policy.schedule import schedule
 from crm.policy.simulate import StatusSection, execute
+from crm.rehearsal.play import fail
 from crm.verbs import moves
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.lifecycle import resource_in
 
 MAX_PLANS = 200
+RETURN_S = 16 * 60
+"""The longest wait is that of a service whose new attempt would move its database."""
 _CHANGES = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from", "do_shutdown", "stonith")
 
 
@@ -145,6 +148,23 @@ class AbortingCluster:
             state = self.cib.find(f"status/node_state[@uname='{node}']")
             state.attrib.update({"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"})
         self.serve("boot")
+
+    def fail_everywhere(self, name):
+        """Let the start of a primitive fail wherever it goes, until it is down. Then let some time pass."""
+
+        def places():
+            leaves = (each for each in self.state.all_resources if getattr(each, "config_id", "") == name)
+            return [(leaf.id if leaf.unique else name, node.name) for leaf in leaves for node in leaf.active_nodes]
+
+        for _ in self.members():
+            for leaf, node in places():
+                fail(self.cib, OperationSpec(leaf, "start", 0, node, 1), self.now)
+                counts = {f"fail-count-{leaf}#start_0": "INFINITY", f"last-failure-{leaf}#start_0": str(self.now)}
+                self.set(node, counts)
+            self.settle(f"{name} has failed")
+        self.check(not places(), f"{name} runs")
+        self.now += RETURN_S
+        self.serve(f"the failures of {name} have passed")
 
     def live(self):
         """Go through all goals."""

@@ -47,6 +47,14 @@ def test_storage_follows_its_service_to_the_new_primary(machine, backwards):
     assert [node.name for node in cluster.state.by_id["mail"].active_nodes] == list(cluster.primaries(database))
 
 
+@pytest.mark.parametrize("name", [name for name in SITES if "recipes/" not in name and "gfs2" not in name])
+def test_each_generated_resource_returns_after_a_passing_failure_on_each_node(name):
+    cluster = AbortingCluster(built(name), 0)
+    cluster.serve("start")
+    for primitive in cluster.cib.xpath("configuration/resources//primitive[@class!='stonith']/@id"):
+        cluster.fail_everywhere(primitive)
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", [0, 1])
 @pytest.mark.parametrize("name", SITES)

@@ -44,6 +44,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents.preparation", "agents.preparation.job"),
     },
     "crm.conditions": {"agents", "agents.durations", "crm.cib", "crm.policy"},
+    "crm.fitness": {"agents", "crm.cib", "crm.policy"},
     "agents.exit_codes": set(),
     "agents.replicated.record": set(),
     "agents.postgresql.shared": set(),
@@ -142,6 +143,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.health": {"crm.verbs.status"},
     "crm.interlock": set(),
     "crm.rehearsal": {
+        "crm.fitness",
         "crm.cib",
         "crm.controller",
         "crm.policy",
@@ -163,7 +165,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.node_steps": {"agents", "agents.application.facts", "crm.api"},
     "crm.daemon": {
-        *("crm.conditions", "crm.health"),
+        *("crm.conditions", "crm.fitness", "crm.health"),
         "crm.node_steps",
         "agents.application.facts",
         "agents.preparation.job",
@@ -177,7 +179,7 @@ ALLOWED: dict[str, set[str]] = {
         "crm.warm",
     },
     "crm.simulator": {
-        *(*CLIENT, "crm.editing", "crm.rehearsal", "crm.verbs"),
+        *(*CLIENT, "crm.editing", "crm.fitness", "crm.rehearsal", "crm.verbs"),
         *("messaging", "agents", "fencing", "crm.config", "crm.cib", "crm.policy"),
         *(
             "crm.remote",

@@ -16,6 +16,7 @@ from agents import known
 from crm.cib.history import rc_of
 from crm.policy import needs
 from crm.policy.history.failcounts import FailCounts
+from crm.policy.history.migration import has_stayed
 from crm.policy.model import ClearFailCount, Clone, ClusterState, FailedOp, HistoryEntry, Primitive, Resource
 from crm.policy.related import related
 from crm.policy.values import parse_integer
@@ -49,9 +50,12 @@ def tolerated_checks(state: ClusterState) -> dict[str, int]:
 def postponed_retries(state: ClusterState) -> frozenset[tuple[str, str]]:
     """Return member and node of the failures that expire late, because a new attempt there would move a need.
 
-    A broken release fails on all nodes. Its bans would end in turn, each with a switchover of the database.
+    A broken release fails on all nodes. Its bans would end in turn, each with a switchover of the database. The same
+    goes for a machine whose live migration was refused: each new attempt may copy all its memory.
     """
-    found: set[tuple[str, str]] = set()
+    machines = (rsc for rsc in state.all_resources if isinstance(rsc, Primitive) and rsc.type == known.MACHINE.type)
+    histories = ((rsc, each) for rsc in machines if rsc.failure_timeout_s for each in rsc.history.values())
+    found = {(rsc.id, each.node.name) for rsc, each in histories if any(map(has_stayed, each.entries))}
     counts = FailCounts(state)
     for service in needs.by_service(state) if state.failed_ops or state.requests else ():
         for needed in () if needs.serves(service) else needs.beside(state, service):

@@ -161,6 +161,8 @@ _FIXED = {
     "crash-loop": "{id} kept failing on {detail}",
     "arrival": "it finishes its live migration to {node} first",
     "health": "{detail}",
+    "unfit": "{detail}",
+    "promotion-unfit": "{detail}",
     "node-type": "{detail}",
     "no-slot": "{id} has all the instances on {node} that it may have there",
     "collective": "{id} as a whole cannot run on {node}",

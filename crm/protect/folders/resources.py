@@ -19,6 +19,7 @@ from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.policy.replicas.folders import service_of
 from crm.protect import resources
+from crm.verbs import generated
 from crm.verbs.lifecycle import resource_in
 from crm.wizards.recipes import WizardError
 
@@ -82,7 +83,7 @@ def write(configuration: Configuration, mirror: Mirror, nodes: Sequence[str]) ->
         parameters["port"] = _port(root)  # Another command may have taken the proposed one.
         lines = [
             f"primitive {mirror.id} ocf:vigil:Folders {_OPERATIONS}",
-            f"clone {mirror.clone} {mirror.id} meta promotable=true failure-timeout={resources.RETRY}",
+            f"clone {mirror.clone} {mirror.id} meta promotable=true {generated.words(root, generated.RETRY)}",
         ]
         if not Reader(root).option("symmetric-cluster").is_true:
             lines.append(f"location {free_id(root, f'{mirror.clone}-allowed')} {mirror.clone} rule 0: defined #uname")

@@ -21,6 +21,7 @@ from crm.editing.grammar.statements import parse
 from crm.policy.values import truthy
 from crm.protect import resources
 from crm.protect.service import Service, services
+from crm.verbs import generated
 from crm.verbs.lifecycle import is_promotable, resource_in
 
 if TYPE_CHECKING:
@@ -143,9 +144,8 @@ def _create(configuration: Configuration, design: Design) -> _Element:
     )
     name = design.name if design.agent == MACHINE else f"{design.name}-container"
     element = resources.create(configuration, name, f"ocf:vigil:{design.agent} {operations}")
-    # A machine gets no failure-timeout, because that would repeat a failed migration again and again.
-    if design.agent == MACHINE and not Reader(configuration.root).meta(element, "resource-stickiness").given:
-        nvpairs.put(configuration.root, element, META, "resource-stickiness", "1")
+    if design.agent == MACHINE:
+        generated.give(configuration.root, element, {**resources.STICKY, **generated.SERVICE})
     return element
 
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 import json
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -28,6 +29,9 @@ app = typer.Typer(add_completion=False)
 def rehearse(
     context: typer.Context,
     double: Annotated[bool, typer.Option("--double", help="Also every pair of faults, one after the other.")] = False,
+    half_dead: Annotated[
+        bool, typer.Option("--half-dead", help="Instead: pulled cables, and disks that fail or hang, on living nodes.")
+    ] = False,
     changed: Annotated[
         Path | None,
         typer.Option("--with", help="Assume that the configure statements in this file had been loaded (update)."),
@@ -43,12 +47,14 @@ def rehearse(
     from crm.shell.verification import as_advice
 
     shell = shell_of(context)
+    if half_dead and double:
+        raise ShellError("--half-dead plays single faults; expected it without --double")
     cib = shell.session.query_cib()
     if changed is not None:
         cib = _with(shell, cib, changed)
     unfenced = [line for each in of_configuration(cib, Use.REHEARSAL) for line in as_advice(each)]
     absent = _without_agents(shell, cib)
-    result = rehearse(_question(shell, cib, double=double), _progress())
+    result = rehearse(replace(_question(shell, cib, double=double), half_dead=half_dead), _progress())
     if as_json:
         shell.say(json.dumps({**rehearsal.as_json(result), "warnings": [*absent, *unfenced]}, indent=2))
     else:

@@ -33,7 +33,7 @@ from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.shell.status import lookup
 from crm.shell.value_commands import Values, run_attribute
-from crm.verbs import failures, moves, values
+from crm.verbs import failures, generated, moves, values
 from crm.verbs import resources as resources_now
 from crm.verbs.problems import SEVERAL, VerbError
 from crm.verbs.status.model import State
@@ -165,6 +165,25 @@ def maintenance(
         raise ShellError(f"{switch!r} is not known; expected on or off")
     value = "true" if switch in ("on", "true") else "false"
     _leave(context, [resource], "maintenance", value, f"maintenance {switch}:")
+
+
+@app.command("renew-defaults")
+def renew_defaults(
+    context: typer.Context,
+    resources: Annotated[
+        list[str] | None, typer.Argument(metavar="[RESOURCE...]", help="Default: what earlier releases have set up.")
+    ] = None,
+) -> None:
+    """Let services leave a node that has lost its network or a disk, and be tried again after a failure.
+
+    New services of crm protect and of the wizards do that already. Nothing restarts, and your own values stay.
+    """
+    shell = shell_of(context)
+    added = carry_out(shell, commands.RenewDefaults(tuple(resources or ())), safe=True)
+    for name, options in added.items():
+        shell.say(f"{name}: {' '.join(f'{each}={generated.SERVICE[each]}' for each in options)}")
+    if not added:
+        shell.say("nothing was changed, because no such meta-attribute is missing")
 
 
 def _leave(context: typer.Context, resources: list[str], name: str, value: str, words: str) -> None:

@@ -37,7 +37,7 @@ VALUES: Final = {("no-quorum-policy", "fence"): "suicide", ("fencing-action", "p
 LEAST: Final = {"cluster-ipc-limit": 1, "fencing-max-attempts": 1, "migration-threshold": 0}
 """Smallest values that Pacemaker takes."""
 META_ONLY_HERE: Final = frozenset(
-    ("accepted-conditions", "await-needs", "client-check", "failure-expiry", "messages", "probes")
+    ("accepted-conditions", "await-needs", "client-check", "failure-expiry", "leave-unfit-node", "messages", "probes")
 )
 """Options of resources and alerts that Pacemaker does not have."""
 _REQUIRES: Final = (

@@ -19,8 +19,9 @@ from crm.verbs.status.services import owners
 
 def assessed(status: ClusterStatus, findings: Iterable[Finding]) -> list[Finding]:
     """Return the findings with their acceptances and causes. A second call changes nothing."""
-    full = (_accepted(status, each) for each in status.found if each.code is Code.DISK_FULL)
-    disks = [each for each in full if not each.accepted]
+    full = [each for each in status.found if each.code is Code.DISK_FULL]
+    dead = (each for each in status.found if each.code is Code.NODE_UNFIT and each.row.heading is Heading.DISKS)
+    disks = [each for each in (*full, *dead) if not _accepted(status, each).accepted]
     found = [_accepted(status, each) for each in findings]
     return list(_after_disks(status, disks, found)) if disks else found
 
@@ -38,12 +39,18 @@ def _after_disks(status: ClusterStatus, disks: Sequence[Finding], findings: Iter
     stored = {(each.node, service_of.get(each.subject, "")) for each in status.checks if each.lacks_room}
     for each in findings:
         near = (disk for disk in disks if _can_cause(disk, each))
-        disk = next((disk for disk in near if (disk.node, service_of.get(each.subject, "")) in stored), None)
+        service = service_of.get(each.subject, "")
+        # A disk that hangs gives the checks of room no result.
+        disk = next((one for one in near if (one.node, service) in stored or _is_dead_beside(one, each)), None)
         if disk is None or After.DISK not in each.row.after or each.severity is Level.NOTICE:
             yield each
         else:
             first = Step(f"The disk of {disk.item} on {disk.node} is the likely cause.")
             yield replace(each, explained_by=disk.id, remedy=Remedy(first, disk.remedy))
+
+
+def _is_dead_beside(disk: Finding, finding: Finding) -> bool:
+    return disk.code is Code.NODE_UNFIT and disk.node in (finding.node, finding.subject, finding.item)
 
 
 def _can_cause(disk: Finding, finding: Finding) -> bool:

@@ -31,6 +31,7 @@ from crm.verbs.status import (
     routes,
     spare,
     spare_checks,
+    unfit,
     updating,
     waiting,
 )
@@ -78,6 +79,8 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_misnamed(state, about))
     if not about.get("own_network"):
         found.extend(_nodes(state, waits, quorate=quorate))
+    found.extend(unfit.read(state))
+    found.extend(unfit.outdated(state) if live else ())
     found.extend(_fence_devices(state))
     found.extend(_not_fenceable(state))
     found.extend(fence_notices.stranded(state))

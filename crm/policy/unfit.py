@@ -1,0 +1,217 @@
+"""Keeps services off the nodes that cannot give them their network, disks or processes (spec: Unfit nodes).
+
+Theory of operation. The nodes publish their faults (`crm.cib.node_faults`). For a service with `leave-unfit-node`, a
+fault becomes a location ban, like the health of a node. But leaving must never make things worse. So the bans are tried
+first, and count only if all resources that had a place still have one, and each new primary has its data. Otherwise
+weaker bans are tried, and at last none. Resources that colocations tie together are judged together.
+
+A service leaves only for a node that has proven itself fit. To keep it from arriving on an unfit node needs no proof.
+
+A node whose disk hangs, or that cannot start a process, cannot stop anything. Its services wait there. When the fault
+has lasted, the node is fenced at once, if one of them suffers and would run elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from enum import Flag, auto
+from typing import TYPE_CHECKING, Final
+
+from crm.cib import node_faults
+from crm.cib.node_faults import Fault, Kind, Phase
+from crm.policy import parts
+from crm.policy.assign import assign
+from crm.policy.constraints.model import Location, Locations
+from crm.policy.history.fencing import can_fence, request_fencing
+from crm.policy.model import INFINITY, Assignment, Cause, ClusterState, Node, Resource, Role
+from crm.policy.related import related
+from crm.policy.replicas import copies, holds, records
+from crm.policy.unfit_services import Service, can_move, faults_of, has_roles, needing
+
+if TYPE_CHECKING:
+    from crm.policy.constraints.read import Constraints
+
+CAUSE: Final = "unfit"
+_MOVE: Final = "cli-prefer-"
+
+
+class _Ban(Flag):
+    EVICT = auto()
+    """It leaves the node on which it runs."""
+    AVOID = auto()
+    """It does not go to a node with a fault."""
+    WAIT = auto()
+    """It does not go to a node whose fault has just ended."""
+
+
+_ATTEMPTS: Final = (_Ban.EVICT | _Ban.AVOID | _Ban.WAIT, _Ban.EVICT | _Ban.AVOID, _Ban.AVOID | _Ban.WAIT, _Ban.AVOID)
+
+
+def with_unfit_avoided(state: ClusterState, constraints: Constraints) -> Locations:
+    """Return the locations with the bans that help. Request the fencing of a node that cannot stop a service."""
+    faults = faults_of(state)
+    found = needing(state, faults) if faults else ()
+    services = [each for each in found if each.leaves_unfit_nodes and any(map(can_move, each.tops))]
+    if not services:
+        return constraints.locations
+    problems = len(state.problems)
+    trials = _Trials(state, constraints, services)
+    bans = trials.helpful_bans()
+    for node in faults:
+        if escape := trials.escape_from(node, bans):
+            reason, bans = escape
+            request_fencing(state, node, reason)
+            break  # The next decision judges the other nodes.
+    del state.problems[problems:]
+    return _with(constraints.locations, bans)
+
+
+def _with(locations: Locations, bans: Iterable[Location]) -> Locations:
+    return replace(locations, records=[*locations.records, *bans])
+
+
+def _ban(service: Service, nodes: Iterable[Node], text: str) -> Iterator[Location]:
+    scores, cause = dict.fromkeys(nodes, -INFINITY), Cause(CAUSE, service.name, text)
+    for top in filter(can_move, service.tops) if scores else ():
+        yield Location(top, scores, cause, Role.PROMOTED if has_roles(top) else Role.UNKNOWN)
+
+
+class _Trials:
+    """Assigns the resources with some bans, and compares that with the assignment without any."""
+
+    def __init__(self, state: ClusterState, constraints: Constraints, services: Sequence[Service]) -> None:
+        self._state, self._constraints, self._services = state, constraints, services
+        self._together = related(state.cib, ("rsc_colocation",))
+        self._plain = self._assign(())
+
+    def _assign(self, bans: Iterable[Location]) -> Assignment:
+        return assign(self._state, _with(self._constraints.locations, bans), self._constraints.colocations)
+
+    def _component(self, rsc: Resource) -> int:
+        return self._together.get(rsc.outermost.id, -1)
+
+    # --- bans --------------------------------------------------------------------------------------------------------
+
+    def helpful_bans(self) -> list[Location]:
+        """Return the strongest bans of each component that make nothing worse."""
+        kept: list[Location] = []
+        open_ = list(self._services)
+        for kinds in _ATTEMPTS:
+            bans = [ban for service in open_ for ban in self._bans(service, kinds)]
+            if not bans:
+                continue
+            trial = self._assign((*kept, *bans))
+            harmed = {self._component(each) for each in (*self._lost(trial), *self._doubted(trial))}
+            if not harmed <= {self._component(each.resource) for each in bans}:
+                continue  # A service would take the capacity of another one.
+            kept += [each for each in bans if self._component(each.resource) not in harmed]
+            open_ = [each for each in open_ if self._component(each.tops[0]) in harmed]
+        return kept
+
+    def _bans(self, service: Service, kinds: _Ban) -> Iterator[Location]:
+        for node, faults in service.faults.items():
+            active = [each for each in faults if each.is_active]
+            if service.serves_on(node):
+                if _Ban.EVICT in kinds and not any(each.blocks_stops for each in active):
+                    yield from self._to_fit_nodes(service, node, [each for each in active if each.fit])
+            elif active:
+                yield from _ban(service, [node], f"on {node.name}, {active[0].cause}")
+                if _Ban.EVICT in kinds and not any(map(service.serves_on, self._state.nodes)):  # It has just left.
+                    yield from self._to_fit_nodes(service, node, [each for each in active if each.fit])
+            elif _Ban.WAIT in kinds and not self._is_moved_to(service, node, faults):
+                yield from _ban(service, [node], f"{node.name} has only just recovered ({faults[0].cause})")
+
+    def _to_fit_nodes(self, service: Service, home: Node, faults: Sequence[Fault]) -> Iterator[Location]:
+        if faults:
+            yield from _ban(service, [home], f"on {home.name}, {faults[0].cause}")
+            others = (node for node in self._state.nodes if node is not home)
+            unproven = [node for node in others if any(node.name not in each.fit for each in faults)]
+            yield from _ban(service, unproven, f"it leaves {home.name} only for a node that has passed the same probe")
+
+    def _is_moved_to(self, service: Service, node: Node, faults: Sequence[Fault]) -> bool:
+        """Return whether a person's move outranks the wait. An old move must not follow a flapping fault."""
+        moves = (each for each in self._constraints.locations.records if each.cause.id.startswith(_MOVE))
+        own = (each for each in moves if self._component(each.resource) == self._component(service.tops[0]))
+        return all(each.phase is Phase.RECOVERED for each in faults) and any(
+            each.scores.get(node, 0) > 0 for each in own
+        )
+
+    # --- harm --------------------------------------------------------------------------------------------------------
+
+    def _lost(self, trial: Assignment) -> set[Resource]:
+        """Return the top-level resources that would serve without the bans, and do not with them."""
+        return {top for top in self._state.resources if not _serving(top, self._plain) <= _serving(top, trial)}
+
+    def _doubted(self, trial: Assignment) -> Iterator[Resource]:
+        """Yield the clones that the bans would promote on a node that may lack data."""
+        for data in copies.read(self._state):
+            new = _primaries(data.clone, trial) - _primaries(data.clone, self._plain)
+            if any(holds.doubted(data, node) for node in new) and not self._counts_as_crash(data):
+                yield data.clone
+
+    def _counts_as_crash(self, data: copies.Copies) -> bool:
+        """Return whether the primary's disk is faulty, so that no spare can follow it. The record then decides."""
+        faults = (each for node in data.primaries for each in node_faults.read(node.attributes) if each.is_active)
+        is_faulty = any(each.kind is Kind.DISK and data.clone.id in each.users for each in faults)
+        return is_faulty and data.agent in (*records.KEEPERS, records.FOLDERS)
+
+    # --- fencing -----------------------------------------------------------------------------------------------------
+
+    def escape_from(self, node: Node, bans: Sequence[Location]) -> tuple[str, list[Location]] | None:
+        """Return the reason to fence a node, and the bans that then hold. None if it stays on."""
+        stuck = {
+            service: lasting
+            for service in self._services
+            if service.is_held_by(node) and (lasting := _lasting(service, node))
+        }
+        if not stuck or not _may_fence(self._state, node):
+            return None
+        cause = Cause(CAUSE, node.name, f"{node.name} is fenced")
+        without = [Location(top, {node: -INFINITY}, cause) for top in self._state.resources]
+        all_bans = [*bans, *(ban for each, faults in stuck.items() for ban in self._to_fit_nodes(each, node, faults))]
+        trial = self._assign((*all_bans, *without))
+        harmed = {*self._lost(trial), *self._doubted(trial)}
+        saved = [each for each in stuck if all(_is_up(top, trial) and top not in harmed for top in each.tops)]
+        doomed = {name for faults in stuck.values() for fault in faults for name in fault.holders}
+        if not saved or not _are_doomed(harmed, doomed, parts.owners(self._state.cib)):
+            return None
+        return f"{stuck[saved[0]][0].cause} there, so {saved[0].name} cannot be stopped", all_bans
+
+
+def _lasting(service: Service, node: Node) -> list[Fault]:
+    faults = service.faults.get(node, ())
+    return [each for each in faults if each.blocks_stops and each.fit and service.suffers_from(each, node)]
+
+
+def _are_doomed(harmed: Iterable[Resource], holders: Collection[str], owners: Mapping[str, str]) -> bool:
+    """Return whether all services that a fencing would cost have their data on the disk that hangs anyway."""
+    doomed = {owners.get(name, name) for name in holders}
+    return all(owners.get(top.id, top.id) in doomed for top in harmed)
+
+
+def _may_fence(state: ClusterState, node: Node) -> bool:
+    """Return False if a person holds something on the node, or if the others might lose their quorum without it."""
+    members = [each for each in state.nodes if not each.is_remote]
+    staying = sum(each.online and not each.unclean for each in members) - 1
+    keeps_quorum = state.quorate and (len(members) == 2 or 2 * staying > len(members))
+    is_held = node.maintenance or any(not rsc.managed and not rsc.blocked for rsc in node.running)
+    return keeps_quorum and not is_held and node.name not in state.options.fencing_refused and can_fence(state, node)
+
+
+def _serving(top: Resource, assignment: Assignment) -> set[tuple[str, bool]]:
+    """Return the primitives that have a node, and once more those that are promoted. A fence device serves nobody."""
+    leaves = (leaf for leaf in top.leaves() if leaf.standard != "stonith" and assignment.node[leaf.index] is not None)
+    roles = ((leaf, assignment.next_role[leaf.index] is Role.PROMOTED) for leaf in leaves)
+    return {
+        (leaf.id if leaf.unique else leaf.config_id, each) for leaf, promoted in roles for each in (False, promoted)
+    }
+
+
+def _is_up(top: Resource, assignment: Assignment) -> bool:
+    return any(promoted or not has_roles(top) for _, promoted in _serving(top, assignment))
+
+
+def _primaries(clone: Resource, assignment: Assignment) -> set[Node]:
+    promoted = (leaf for leaf in clone.leaves() if assignment.next_role[leaf.index] is Role.PROMOTED)
+    return {node for leaf in promoted if (node := assignment.node[leaf.index]) is not None}

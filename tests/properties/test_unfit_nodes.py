@@ -1,0 +1,254 @@
+"""The services that Vigil writes leave a node without its network or disk, and only if that makes nothing worse."""
+
+from copy import deepcopy
+from dataclasses import replace
+
+import pytest
+from aborted_plans import AbortingCluster
+from shipped_sites import built
+
+from crm.cib import node_faults, nvpairs
+from crm.cib.node_faults import ATTRIBUTE, OPTION, Fault, Kind, Phase
+from crm.commands.command import ANYBODY
+from crm.commands.resources import RenewDefaults
+from crm.editing.configuration import Configuration, Mode
+from crm.editing.grammar.statements import parse
+from crm.fitness import requirements
+from crm.health.row import Health
+from crm.policy import inject
+from crm.policy.model import FenceNode
+from crm.policy.schedule import schedule
+from crm.rehearsal.outcome import Effect
+from crm.rehearsal.question import of_file
+from crm.rehearsal.run import rehearse
+from crm.verbs import generated, moves
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.status.read import read
+from crm.why.answer import answer
+
+SERVING = {
+    "protect": "shop",
+    "protect --folder": "shop",
+    "protect --container": "wiki",
+    "postgresql": "db-ip",
+    "mariadb": "db-ip",
+    "redis": "cache-ip",
+    "nginx": "web",
+    "virtual-ip": "vip",
+}
+"""The resource that clients use, by site."""
+
+
+class Site(AbortingCluster):
+    def __init__(self, *names, more="", **options):
+        super().__init__(built(*names, **options), 0)
+        for each in self.cib.xpath("//primitive[@type='Folders']"):
+            nvpairs.put(self.cib, each, nvpairs.PARAMETERS, "paths", "/srv/shop")
+        for each in self.cib.xpath("//primitive[@type='PostgreSQL']"):
+            nvpairs.put(self.cib, each, nvpairs.PARAMETERS, "pgdata", "/var/lib/postgresql/15/main")
+        self.load(more)
+        self.serve("start")
+        self.service = SERVING[names[-1]]
+        self.home = self.place()
+        (self.spare,) = set(self.members()) - {self.home}
+
+    def load(self, text):
+        edit = Configuration(self.cib, self.cib)
+        edit.apply(parse(text), Mode.UPDATE)
+        self.cib = edit.root
+
+    def place(self, name=""):
+        return " ".join(moves.active_on(self.state.by_id[name or self.service], promoted=False))
+
+    def suffer(self, node, kind=Kind.NETWORK, phase=Phase.FAILS, fit=None):
+        own = [each for each in requirements.of(self.cib, node, "/var/lib/vigil").stated if each.kind is kind]
+        users, holders = (tuple({each.resource for each in own if each.holds or not only}) for only in (False, True))
+        others = tuple(set(self.members()) - {node}) if fit is None else fit
+        fault = Fault(kind, "eth0" if kind is Kind.NETWORK else "/", phase, "it is broken", users, holders, others)
+        self.set(node, {ATTRIBUTE: node_faults.text_of([fault])})
+
+    def stays(self):
+        self.log.clear()
+        self.serve("a fault")
+        return self.log == ["--- a fault"]
+
+    def fenced(self):
+        requests = schedule(self.cib, self.now, masked=False).state.requests
+        return {each.node.name: each.reason for each in requests if isinstance(each, FenceNode)}
+
+    def findings(self, code):
+        return [each for each in read(self.cib, {}, self.now).verdict.findings if each.code == code]
+
+
+@pytest.mark.parametrize("name", SERVING)
+def test_a_service_leaves_a_pulled_cable(name):
+    site = Site(name)
+    site.suffer(site.home)
+    site.serve("a pulled cable")
+    assert site.place() == site.spare
+    site.set(site.home, {ATTRIBUTE: None})
+    site.log.clear()
+    assert site.stays() or name in ("nginx", "virtual-ip")  # These have no stickiness.
+
+
+@pytest.mark.parametrize("name", ["protect", "protect --folder", "postgresql", "mariadb"])
+def test_a_service_leaves_a_failing_disk(name):
+    site = Site(name)
+    site.suffer(site.home, Kind.DISK)
+    site.serve("a failing disk")
+    assert site.place() == site.spare
+
+
+def test_an_application_and_the_database_beside_it_leave_together():
+    site = Site("mariadb", "protect --folder", tie="--beside")
+    site.suffer(site.home)
+    site.serve("a pulled cable")
+    assert site.place("shop") == site.place("db-ip") == site.spare
+
+
+@pytest.mark.parametrize("name", ["protect --folder", "postgresql"])
+@pytest.mark.parametrize("kind", [Kind.NETWORK, Kind.DISK])
+def test_nothing_moves_if_no_other_node_has_proven_itself_or_all_have_the_fault(name, kind):
+    site = Site(name)
+    site.suffer(site.home, kind, fit=())
+    assert site.stays()
+    site.suffer(site.spare, kind, fit=())
+    site.suffer(site.home, kind)  # Its list of fit nodes is a moment older.
+    assert site.stays()
+
+
+@pytest.mark.parametrize(
+    "obstacle",
+    [
+        lambda site: site.set(site.spare, {"standby": "on"}) or site.serve("standby"),
+        lambda site: site.load(f"location never db-ip -inf: {site.spare}"),
+        lambda site: site.set(site.spare, {"master-db": "-INFINITY", "replication-db": "behind"}),
+        lambda site: site.set(site.spare, {"replication-db": "lagging", "master-db": "500"}),
+        lambda site: site.load("property maintenance-mode=true"),
+    ],
+    ids=["standby", "constraint", "not entitled", "lagging", "maintenance"],
+)
+def test_a_database_stays_behind_a_pulled_cable_if_its_spare_cannot_serve_all_data(obstacle):
+    site = Site("postgresql")
+    obstacle(site)
+    site.suffer(site.home)
+    assert site.stays()
+
+
+def test_one_service_that_cannot_leave_does_not_hold_the_other():
+    site = Site("postgresql", "protect", more="location a shop 10: n1\nlocation b db-ip 10: n1")
+    site.set("n2", {"master-db": "-INFINITY", "replication-db": "behind"})
+    assert site.place("shop") == site.place("db-ip") == "n1"
+    site.suffer("n1")
+    site.serve("a pulled cable")
+    assert (site.place("shop"), site.place("db-ip")) == ("n2", "n1")
+
+
+def test_an_unfit_node_is_better_than_none():
+    site = Site("protect")
+    site.suffer(site.spare)
+    site.set(site.home, {"standby": "on"})
+    site.serve("standby")
+    assert site.place() == site.spare
+
+
+@pytest.mark.parametrize(("phase", "obeys_a_move"), [(Phase.RECOVERED, True), (Phase.FLAPPING, False)])
+def test_a_preference_does_not_bring_a_service_back_at_once(phase, obeys_a_move):
+    site = Site("protect")
+    site.suffer(site.spare, phase=phase, fit=())
+    site.load(f"location wish shop inf: {site.spare}")
+    assert site.stays()
+    site.load(f"location cli-prefer-shop shop role=Started inf: {site.spare}")
+    assert site.stays() is not obeys_a_move
+
+
+def test_a_service_leaves_for_a_node_that_has_just_recovered():
+    site = Site("postgresql")
+    site.suffer(site.spare, phase=Phase.RECOVERED, fit=())
+    site.suffer(site.home)
+    site.serve("the second cable")
+    assert site.place() == site.spare
+
+
+@pytest.mark.parametrize("name", ["protect --folder", "postgresql", "mariadb"])
+def test_a_node_whose_disk_hangs_gets_no_order_and_is_fenced_when_a_spare_is_fit(name):
+    site = Site(name)
+    site.suffer(site.home, Kind.DISK, Phase.HANGS, fit=())
+    assert site.stays() and not site.fenced()
+    site.suffer(site.home, Kind.DISK, Phase.HANGS)
+    assert "it is broken there, so" in site.fenced()[site.home]
+    real = [each for each in schedule(site.cib, site.now, masked=False).synapses if not each.pseudo]
+    assert [each.task for each in real if each.node.name == site.home] == ["stonith"]
+    assert any(each.task == "promote" and each.node.name == site.spare for each in real)
+
+
+@pytest.mark.parametrize(
+    "obstacle",
+    [
+        lambda site: site.set(site.spare, {"master-db": "-INFINITY", "replication-db": "behind"}),
+        lambda site: site.load("property fencing-enabled=false"),
+        lambda site: site.set(site.home, {"maintenance": "true"}),
+        lambda site: site.cib.set("fencing-refused", site.home),
+        lambda site: site.load(f"primitive here Dummy\nlocation only here -inf: {site.spare}") or site.serve("another"),
+        lambda site: inject.node_down(site.cib, "n3") if site.load("node 3: n3") is None else None,
+    ],
+    ids=["old spare", "no fencing", "maintenance", "budget", "another service", "quorum"],
+)
+def test_a_node_whose_disk_hangs_stays_on_if_its_fencing_would_make_things_worse(obstacle):
+    site = Site("postgresql")
+    obstacle(site)
+    site.suffer(site.home, Kind.DISK, Phase.HANGS, fit=(site.spare,))
+    assert not site.fenced()
+
+
+def test_no_node_is_fenced_unless_a_service_there_suffers():
+    site = Site("protect")
+    site.suffer(site.home, Kind.DISK, Phase.HANGS)  # The service has no data there.
+    assert not site.fenced()
+    site = Site("postgresql")
+    site.suffer(site.spare, Kind.DISK, Phase.HANGS)
+    assert not site.fenced()
+
+
+def test_a_service_without_the_option_stays_and_gets_the_finding():
+    site = Site("protect", more=f"rsc_defaults {OPTION}=false")
+    nvpairs.take(site.cib.xpath(f"//resources//nvpair[@name='{OPTION}']"))
+    site.suffer(site.home)
+    assert site.stays()
+    (found,) = site.findings("node-unfit")
+    assert (found.node, found.condition, found.item, found.health) == (site.home, "network", "eth0", Health.DOWN)
+    assert f"{OPTION} is not set" in found.cause
+
+
+def test_why_names_the_fault_after_the_service_has_left():
+    for name, resource in (("protect", "shop"), ("postgresql", "db-ip")):
+        site = Site(name)
+        site.suffer(site.home)
+        site.serve("a pulled cable")
+        assert f"on {site.home}, it is broken" in " ".join(answer(site.cib, site.now, resource, site.home).lines())
+        (found,) = site.findings("node-unfit")
+        assert found.health is Health.WARNING
+
+
+@pytest.mark.parametrize("name", ["protect --folder", "protect --container", "postgresql", "redis"])
+def test_one_command_renews_the_service_of_an_earlier_release_and_restarts_nothing(name):
+    site = Site(name)
+    new = deepcopy(site.cib)
+    nvpairs.take(site.cib.xpath(f"//nvpair[@name='{OPTION}'] | //primitive//nvpair[@name='failure-timeout']"))
+    assert [each.remedy.splitlines()[0].command for each in site.findings("defaults-outdated")] == [RenewDefaults()]
+    target = DocumentTarget(site.cib, check=False)
+    assert RenewDefaults().run(target, ANYBODY) and not RenewDefaults().run(target, ANYBODY)
+    site.cib = target.load()
+    assert site.stays() and not site.findings("defaults-outdated")
+    for option in generated.SERVICE:
+        owners = f"//nvpair[@name='{option}']/../../@id"
+        assert sorted(site.cib.xpath(owners)) == sorted(new.xpath(owners))
+
+
+def test_the_rehearsal_tells_who_leaves_and_who_stays():
+    site = Site("protect --folder", more="primitive old IPaddr2 params ip=192.0.2.7\nlocation o old 1: n1")
+    results = {str(each.faults[0]): each for each in rehearse(replace(of_file(site.cib), half_dead=True)).results}
+    for fault in (f"the disks of {site.home} fail", f"the disks of {site.home} hang"):
+        assert results[fault].outcomes["shop"].effect is Effect.MOVED
+    cable = results["n1 loses its cable, but not its second link"]
+    assert cable.down() == ("old",) and f"{OPTION} is not set" in cable.reasons["old"]
