@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto dist test-dist deb clean
+.PHONY: help setup site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps half-dead mariadb-gaps soak check format proto dist test-dist deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -114,8 +114,8 @@ test-oldest: setup ## an installation with the lower bounds of pyproject.toml
 MINUTES ?= 10
 SEED ?= 1000001
 soak: setup ## further seeds of the simulator on all cores, for MINUTES and from SEED on
-	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 4 }'); failed=0; \
-	for scope in membership cluster edits meddling; do \
+	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 5 }'); failed=0; \
+	for scope in membership cluster edits meddling half-dead; do \
 		echo "$$scope: $$minutes minutes, from seed $(SEED) on"; \
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed
@@ -131,6 +131,9 @@ beside-keepalived: setup ## generated configurations under keepalived and under 
 PATRONI := $(VENV)/patroni/bin/patroni
 database-gaps: setup $(PATRONI) ## PostgreSQL's gaps with Vigil and with Patroni; needs Debian's etcd-server
 	$(WITH_LABS) benchmarks/database_gaps.py --patroni $(PATRONI) $(OPTIONS)
+
+half-dead: setup ## the gaps when the primary loses its cable or its disk
+	$(WITH_LABS) benchmarks/half_dead.py $(OPTIONS)
 
 mariadb-gaps: setup ## MariaDB's gaps beside PostgreSQL's
 	$(WITH_LABS) benchmarks/mariadb_gaps.py $(OPTIONS)

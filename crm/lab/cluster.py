@@ -48,6 +48,7 @@ def plan(
     consoles: bool = False,
     remotes: int = 0,
     forgetting_disks: bool = False,
+    second_link: bool = False,
 ) -> tuple[Lab, str]:
     """Return the description of a new lab, and the reason for its kind of isolation. Nothing is created yet."""
     layout.check_name(name)
@@ -68,8 +69,9 @@ def plan(
             f"disks that forget need root and machine isolation; this lab would have {verdict.isolation} isolation "
             f"({verdict.reason})"
         )
-    if remotes and verdict.isolation is not Isolation.MACHINE:
-        raise LabError(f"remote machines need machine isolation, and this lab would have none: {verdict.reason}")
+    if (remotes or second_link) and verdict.isolation is not Isolation.MACHINE:
+        needs = "remote machines need" if remotes else "a second link needs"
+        raise LabError(f"{needs} machine isolation, and this lab would have none: {verdict.reason}")
     lab = Lab(
         name=name,
         folder=folder,
@@ -87,6 +89,7 @@ def plan(
         console_base_port=_free_ports(nodes) if consoles else 0,
         remotes=tuple(f"r{number}" for number in range(1, remotes + 1)),
         forgetting_disks=forgetting_disks,
+        second_link=second_link,
     )
     layout.check_paths(lab)
     return lab, verdict.reason

@@ -14,13 +14,14 @@ from crm import config
 from crm.cib import first
 from crm.cib.store import CibStore
 from crm.lab import disk
-from crm.lab.layout import MESSAGING_PORT, SWITCH_ADDRESS, Isolation, Lab, LabError, TieBreaker, Timers
+from crm.lab.layout import MESSAGING_PORT, POWER_SUBNET, SWITCH_ADDRESS, Isolation, Lab, LabError, TieBreaker, Timers
 from crm.resolved import Kept
 from messaging import keyring
 from messaging.arbiter import certificates
 from messaging.tiebreak import qdisk
 
 QDISK_LABEL = "lab"
+SECOND_PORT = 5416
 
 
 def write_configuration(lab: Lab) -> None:
@@ -81,12 +82,18 @@ def node_configuration(lab: Lab, node: str) -> config.Config:
             return config.Endpoint(lab.address(other), port)
         return config.Endpoint("127.0.0.1", port if other == node else lab.relay_port(node, other))
 
+    links = [config.Link("unicast", port, "", "", 1)]
+    addresses = {other: [str(endpoint(other))] for other in lab.nodes}
+    if lab.second_link:
+        links.append(config.Link("unicast", SECOND_PORT, "", "", 1))
+        for other, own in addresses.items():
+            own.append(str(config.Endpoint(f"{POWER_SUBNET}.{lab.number(other)}", SECOND_PORT)))
     try:
         server = config.example(
             lab.name,
-            [(other, [str(endpoint(other))]) for other in lab.nodes],
+            list(addresses.items()),
             this_node=node,
-            links=[config.Link("unicast", port, "", "", 1)],
+            links=links,
             timers=asdict(lab.timers),
             tie_breaker=_tie_breaker(lab, node),
             watchdog=config.Watchdog(str(lab.watchdog(node)), lab.watchdog_ms) if lab.watchdog_ms else None,

@@ -38,9 +38,9 @@ FILL = (
 """Script for a node that fills its disk until FREE or the next boot. The blocks take no space on the host."""
 FREE = f"rm -f {FILLER}"
 JOURNAL_MIB = 64
-FORGETFUL = "noauto_da_alloc,commit=300"
+FORGETFUL = "noauto_da_alloc,commit=300,errors=remount-ro"
 """Mount options that end two favours of ext4 to programs without fsync (ext4(5)): it writes a file that replaces
-another one, and it commits its journal every five seconds."""
+another one, and it commits its journal every five seconds. After an error the disk is read-only, as on most servers."""
 SHARED = frozenset(("boot", "dev", "lost+found", "proc", "run", "sys"))
 """Folders of the root that do not belong to the disk. /tmp is added if it is the host's."""
 REAL = frozenset(("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "overlay", "nfs", "nfs4", "9p", "virtiofs"))

@@ -1,11 +1,11 @@
-"""Let a node's disk forget, at a power cut, all that was not synced.
+"""Let a node's disk forget, at a power cut, all that was not synced. Also let it fail, hang or turn read-only.
 
 The disk is ext4 on a loop device. EXT4_IOC_SHUTDOWN with NOLOGFLUSH ends all writing to it, also that of the journal.
 The next mount replays the journal, as after a real power cut.
 
-The same call on a file system of the host would take the host down. So `shut_down` is the only function that makes it,
-and it first proves that its descriptor is on a loop device whose backing file is the node's image. An open descriptor
-keeps its file system mounted, and the kernel does not detach a mounted device. So the proof still holds at the call.
+The same call on a file system of the host would take the host down, and so would the other faults. So each of them
+first proves that its descriptor is on a loop device whose backing file is the node's image. An open descriptor keeps
+its file system mounted, and the kernel does not detach a mounted device. So the proof still holds at the call.
 """
 
 from __future__ import annotations
@@ -14,7 +14,9 @@ import fcntl
 import os
 import stat
 import struct
+from contextlib import suppress
 from dataclasses import dataclass
+from enum import StrEnum
 from pathlib import Path
 
 from crm.lab import disk
@@ -26,6 +28,15 @@ _LOOP_GET_STATUS64 = 0x4C05
 _LOOP_INFO = struct.Struct("4Q200x")
 _EXT4_IOC_SHUTDOWN = 0x8004587D
 _NOLOGFLUSH = struct.pack("I", 2)
+_FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
+
+
+class DiskFault(StrEnum):
+    FAIL = "fail"
+    HANG = "hang"
+    READ_ONLY = "read-only"
+    RESUME = "resume"
+    """The end of a hang. The other faults last until the next boot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,12 +84,33 @@ def objection(mode: int, device: int, backing: FileId | None, image: FileId | No
     return "" if backing == image else f"{name} does not show the image"
 
 
-def shut_down(folder: int, image: Path) -> None:
-    """End all writing to the file system of an open folder. Raise LabError unless it is the one in `image`."""
+def _prove(folder: int, image: Path) -> int:
+    """Return the device of an open folder. Raise LabError unless its file system is the one in `image`."""
     status = os.fstat(folder)
     if why := objection(status.st_mode, status.st_dev, backing_file(status.st_dev), image_id(image)):
         raise LabError(f"expected a folder on {image}, but {why}")
+    return status.st_dev
+
+
+def shut_down(folder: int, image: Path) -> None:
+    """End all writing to the file system of an open folder. Raise LabError unless it is the one in `image`."""
+    _prove(folder, image)
     fcntl.ioctl(folder, _EXT4_IOC_SHUTDOWN, _NOLOGFLUSH)
+
+
+def freeze(folder: int, image: Path) -> None:
+    """Let each write to the file system of an open folder wait. Raise LabError unless it is the one in `image`."""
+    _prove(folder, image)
+    fcntl.ioctl(folder, _FIFREEZE, 0)
+
+
+def make_read_only(folder: int, image: Path) -> None:
+    """Let ext4 find an error in the file system of an open folder. Raise LabError unless it is the one in `image`."""
+    device = _prove(folder, image)
+    name = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}").readlink().name
+    if "errors=remount-ro" not in Path("/proc/fs/ext4", name, "options").read_text(encoding="ascii").split():
+        raise LabError("the disk lacks the option errors=remount-ro")  # With errors=panic, the host would end.
+    Path("/sys/fs/ext4", name, "trigger_fs_error").write_text("crm lab disk\n", encoding="ascii")
 
 
 class Disk:
@@ -89,6 +121,29 @@ class Disk:
         self._top = self._process / "root" / disk.TOP.relative_to("/")
         self._device = self._top.stat().st_dev
         self._held: list[int] = []
+        self._frozen: int | None = None
+
+    def suffer(self, fault: DiskFault) -> None:
+        """Give the disk a fault. Each one ends a hang first. Raise LabError or OSError if that is not possible."""
+        self.thaw()
+        if fault is DiskFault.RESUME:
+            return
+        folder = os.open(self._top, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+        try:
+            {DiskFault.FAIL: shut_down, DiskFault.HANG: freeze, DiskFault.READ_ONLY: make_read_only}[fault](
+                folder, self._image
+            )
+            self._frozen = os.dup(folder) if fault is DiskFault.HANG else None
+        finally:
+            os.close(folder)
+
+    def thaw(self) -> None:
+        """End a hang. A process that waits for the disk cannot be killed before that."""
+        frozen, self._frozen = self._frozen, None
+        if frozen is not None:
+            with suppress(OSError):  # A person has thawed it.
+                fcntl.ioctl(frozen, _FITHAW, 0)
+            os.close(frozen)
 
     def hold(self) -> None:
         """Keep the node's mounts beyond the end of its processes, because an unmount would sync the disk.

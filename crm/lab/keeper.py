@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from crm.lab import layout, machine
+from crm.lab.forgetting import DiskFault
 from crm.lab.layout import Isolation, Lab, LabError, TieBreaker
 from crm.lab.machine import MachineNode
 from crm.lab.node_init import STOP_LIMIT_S
@@ -85,6 +86,7 @@ class Keeper:
             "heal": self._heal,
             "loss": self._loss,
             "cable": self._cable,
+            "disk": self._disk,
             "pids": self._pids,
             "arbiter-stop": self._arbiter_stop,
             "arbiter-start": self._arbiter_start,
@@ -337,9 +339,21 @@ class Keeper:
 
     async def _cable(self, request: Reply) -> Reply:
         """Connect the node's cluster cable at the switch if `up` is true, else disconnect it."""
+        if self.lab.isolation is not Isolation.MACHINE:
+            raise LabError("a cable needs machine isolation")
+        if not self.nodes[request["node"]].powered:
+            raise LabError(f"{request['node']} is off; it boots with its cable plugged in")
         state = "up" if request["up"] else "down"
         await machine.command("ip", "link", "set", f"lan-{request['node']}"[:15], state)
         return {}
+
+    async def _disk(self, request: Reply) -> Reply:
+        node = self.nodes[request["node"]]
+        if not isinstance(node, MachineNode):
+            raise LabError("a disk that can fail needs machine isolation")
+        async with self.locks[request["node"]]:
+            await node.break_disk(DiskFault(request["fault"]))
+        return {"at": time.time()}
 
     async def _pids(self, request: Reply) -> Reply:
         return {"pids": self.nodes[request["node"]].pids()}

@@ -104,6 +104,8 @@ class Lab:
     """Machines that are no members. They run `vigil-remote`."""
     forgetting_disks: bool = False
     """True if a power cut loses what a node has not synced."""
+    second_link: bool = False
+    """True if heartbeats also use the network of the power switch."""
 
     @property
     def machines(self) -> tuple[str, ...]:
@@ -299,6 +301,7 @@ def load(name: str) -> Lab:
             console_base_port=int(data.get("console_base_port", 0)),
             remotes=tuple(data.get("remotes", ())),
             forgetting_disks=bool(data.get("forgetting_disks")),
+            second_link=bool(data.get("second_link")),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise LabError(f"{path} is damaged ({error!r}); crm lab down --name {name} removes the lab") from None

@@ -228,6 +228,13 @@ class MachineNode:
         if self.powered and self.init_pid is not None:
             await command("ip", "link", "set", f"lan-{self.name}"[:15], "master", f"lan{part}")
 
+    async def break_disk(self, fault: forgetting.DiskFault) -> None:
+        if not self._forgets:
+            raise LabError(f"{self.name} has no disk that can fail (crm lab up --forgetting-disks)")
+        if self._disk is None or not self.powered:
+            raise LabError(f"{self.name} is off")
+        await asyncio.to_thread(self._disk.suffer, fault)  # A freeze first writes all that is cached.
+
     async def power_off(self) -> None:
         """Cut the node's power. Return when all its processes have ended.
 
@@ -244,6 +251,8 @@ class MachineNode:
             if disk := self._disk:
                 disk.hold()
             os.kill(self.init_pid, signal.SIGKILL)
+        if self._disk is not None:
+            self._disk.thaw()
         while self._ended is not None and not (await asyncio.wait([self._ended], timeout=CALLERS_S))[0]:
             self.continue_callers()
         if self._process.returncode is None:

@@ -36,7 +36,9 @@ def seeds(text: str) -> range:
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m crm.simulator", description=__doc__)
     parser.add_argument(
-        "--scope", choices=["membership", "cluster", "edits", "meddling", "tie-breaker"], default="membership"
+        "--scope",
+        choices=["membership", "cluster", "edits", "meddling", "tie-breaker", "half-dead"],
+        default="membership",
     )
     parser.add_argument("--seeds", type=seeds, default=range(1, 301), help="one seed or a range: 1-300")
     parser.add_argument("--mutant", help="break this safety rule on purpose")

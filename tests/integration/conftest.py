@@ -311,6 +311,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
         agents: Sequence[Path] = (),
         systemd: bool = False,
         forgetting_disks: bool = False,
+        second_link: bool = False,
         kind: type[LabCluster] = LabCluster,
     ) -> LabCluster:
         lab, _ = cluster.plan(
@@ -326,6 +327,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
             agents=agents,
             systemd=systemd,
             forgetting_disks=forgetting_disks,
+            second_link=second_link,
         )
         each = kind(lab)
         made.append(each)

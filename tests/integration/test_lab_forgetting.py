@@ -73,6 +73,32 @@ def test_no_other_file_system_is_shut_down(made):
     made.ask("power-on", node="n1")
 
 
+@pytest.mark.parametrize("fault", ["fail", "hang", "read-only"])
+def test_no_other_file_system_gets_a_fault(made, fault):
+    other = made.lab.shared / f"other-{fault}"
+    assert disk.make(other, forgets=True) == ""
+    sh(made, "n1", f"mount -o loop {other} {disk.TOP}")
+    try:
+        with pytest.raises(LabError, match="does not show the image"):
+            made.ask("disk", node="n1", fault=fault)
+        assert sh(made, "n1", f"cd {disk.TOP}; echo alive > file; sync file; cat file") == "alive\n"
+    finally:
+        sh(made, "n1", f"umount {disk.TOP}")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("fault", ["fail", "hang", "read-only"])
+def test_a_disk_with_a_fault_takes_no_write_until_the_node_boots(made, fault):
+    # Nothing can end a write that hangs, so it runs in the background.
+    write = "setsid touch /srv/new &> /dev/null & timeout 5 tail --pid $! -f /dev/null && test -e /srv/new && echo yes"
+    sh(made, "n1", "rm -f /srv/new; sync -f /srv")
+    made.ask("disk", node="n1", fault=fault)
+    assert sh(made, "n1", f"{write} || echo no") == "no\n"
+    crash(made)
+    made.ask("power-on", node="n1")
+    assert sh(made, "n1", write) == "yes\n"
+
+
 @pytest.mark.extended
 def test_a_fencing_forgets_and_a_shutdown_does_not(made):
     append = "echo -n er >> /srv/file"

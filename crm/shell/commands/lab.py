@@ -19,6 +19,7 @@ from crm.api.errors import ApiError
 from crm.lab import cluster, layout
 from crm.lab.client import ask
 from crm.lab.configuration import timers_for
+from crm.lab.forgetting import DiskFault
 from crm.lab.layout import Lab, LabError, TieBreaker, Timers
 from crm.shell.commandline.help_page import GroupedHelp
 from crm.verbs.logins import login_links
@@ -26,6 +27,12 @@ from crm.verbs.logins import login_links
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
 P = ParamSpec("P")
 FORM_LIMIT_S = 60.0
+_DISK_WORDS = {
+    DiskFault.FAIL: "fails",
+    DiskFault.HANG: "hangs",
+    DiskFault.READ_ONLY: "is read-only",
+    DiskFault.RESUME: "does not hang",
+}
 
 
 class IsolationChoice(StrEnum):
@@ -86,6 +93,9 @@ def up(
     forgetting_disks: Annotated[
         bool, typer.Option("--forgetting-disks", help="A power cut loses what a node has not synced. Needs root.")
     ] = False,
+    second_link: Annotated[
+        bool, typer.Option("--second-link", help="Heartbeats also use the network of the power switch.")
+    ] = False,
 ) -> None:
     """Create a lab and power its nodes on."""
     folders = [_agents_folder(folder) for folder in agents or ()]
@@ -103,6 +113,7 @@ def up(
         consoles=console and not systemd,
         remotes=remotes,
         forgetting_disks=forgetting_disks,
+        second_link=second_link,
     )
     typer.echo(f"{lab.isolation}: {reason}; powering {', '.join(lab.machines)} on ...", err=True)
     cluster.up(lab)
@@ -284,6 +295,31 @@ def resume(node: NodeArgument, name: Name = "lab") -> None:
     lab = layout.load(name)
     cluster.check_node(lab, node)
     typer.echo(f"{node}: {ask(lab, 'resume', node=node)['resumed']} processes go on")
+
+
+class CableState(StrEnum):
+    PULL = "pull"
+    PLUG = "plug"
+
+
+@app.command()
+@_refusals
+def cable(node: NodeArgument, state: CableState, name: Name = "lab") -> None:
+    """Pull a node's cable to the clients, or plug it in again. A second link goes on."""
+    lab = layout.load(name)
+    cluster.check_node(lab, node)
+    ask(lab, "cable", node=node, up=state is CableState.PLUG)
+    typer.echo(f"{node}: its cable is {'plugged in' if state is CableState.PLUG else 'pulled'}")
+
+
+@app.command()
+@_refusals
+def disk(node: NodeArgument, fault: DiskFault, name: Name = "lab") -> None:
+    """Let a node's disk fail, hang or turn read-only, until its next boot. Resume ends a hang."""
+    lab = layout.load(name)
+    cluster.check_node(lab, node)
+    ask(lab, "disk", node=node, fault=fault)
+    typer.echo(f"{node}: its disk {_DISK_WORDS[fault]}")
 
 
 class ArbiterState(StrEnum):

@@ -93,6 +93,8 @@ class SimulatedRunner(Runner):
 
     async def run(self, operation: Operation) -> OperationResult:
         refusal = self._box.missing.refusal(operation)
+        if self._box.hardware.cannot_fork:
+            refusal = _result(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, "Resource temporarily unavailable")
         if refusal is not None:
             await asyncio.sleep(0.001)
             return refusal
@@ -197,7 +199,7 @@ class SimulatedRunner(Runner):
                     self._activate(name, STARTED)
             case "stop":
                 if not failing:
-                    box.running.pop(name, None)
+                    box.stops[name] += box.running.pop(name, None) is not None
                     box.by_hand.discard(name)
             case "promote":
                 box.started_by[name] = service_of(operation)

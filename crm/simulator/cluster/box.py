@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import random
 import shutil
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -22,6 +23,7 @@ from agents.types import Operation
 from crm.cib.store import CibStore
 from crm.simulator.cluster.loop import Process
 from crm.simulator.cluster.parts import Missing
+from crm.simulator.cluster.probes import Hardware
 
 if TYPE_CHECKING:
     from crm.daemon.node import Node
@@ -80,6 +82,9 @@ class Box:
     full_disk: bool = False
     read_only_disk: bool = False
     missing: Missing = field(default_factory=Missing)
+    hardware: Hardware = field(default_factory=Hardware)
+    stops: Counter[str] = field(default_factory=Counter)
+    """How often an agent has stopped each resource here."""
     storage: bool = True
     """Whether the resources can use their storage. A fence device can cut it off, while the machine continues."""
     cut_in: int = 0

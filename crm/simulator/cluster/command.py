@@ -60,9 +60,10 @@ def run_one(scope: str, seed: int, mutant: str | None, trace: bool) -> Outcome:
             seed,
             trace,
             faultless=scope == "edits",
-            statements=scope != "meddling",
+            statements=scope not in ("meddling", "half-dead"),
             meddled=scope == "meddling",
             tied=scope == "tie-breaker",
+            unfit=scope == "half-dead",
         )
 
 

@@ -39,7 +39,7 @@ from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import unpack
 from crm.simulator.clock import Violation
-from crm.simulator.cluster import meddling, tie_breaker
+from crm.simulator.cluster import half_dead, meddling, tie_breaker
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
@@ -104,15 +104,17 @@ def run(
     statements: bool = False,
     meddled: bool = False,
     tied: bool = False,
+    unfit: bool = False,
 ) -> Outcome:
     """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome.
 
     `statements`: afterwards, check plans, rehearsals and verdicts in the settled cluster. `meddled`: a person
     disturbs the cluster instead of faults (`meddling`). `tied`: two nodes with a ping node (`tie_breaker`).
+    `unfit`: machines lose their network or their disk, but not their heartbeats (`half_dead`).
     """
     dice = Dice(seed)
     drawing = meddling.draw if meddled else draw_faultless if faultless else draw
-    swarm = tie_breaker.draw(seed) if tied else drawing(dice)
+    swarm = tie_breaker.draw(seed) if tied else half_dead.draw(seed) if unfit else drawing(dice)
     outcome = Outcome(seed, swarm)
     place = "/dev/shm" if Path("/dev/shm").is_dir() else None
     silenced = logging.root.manager.disable
@@ -125,7 +127,7 @@ def run(
         asyncio._set_running_loop(world.loop)
         try:
             course.bring_up()
-            course.meddle() if meddled else course.safety()
+            course.meddle() if meddled else course.half_death.strike() if unfit else course.safety()
             outcome.settled_after_ms = course.liveness()
             cuts = world.power.cuts
             if statements:
@@ -160,6 +162,7 @@ class Course:
         self.editor = Editor(world, self.clients)
         self.lasting = Lasting(world, self.clients)
         self.meddler = meddling.Meddler(world, self.clients, self._calm_down)
+        self.half_death = half_dead.HalfDeath(world, self._calm_down)
         self.world = world
         self._rng = world.dice.of("course")
         self._swarm = world.cluster_swarm
@@ -168,7 +171,7 @@ class Course:
 
     @property
     def faults(self) -> int:
-        return self.storm.faults + self.parts.faults + self.meddler.deeds
+        return self.storm.faults + self.parts.faults + self.meddler.deeds + self.half_death.faults
 
     # --- coming up
 

@@ -20,6 +20,7 @@ from crm.controller.effects import Effect
 from crm.controller.graph import Graph, parse
 from crm.controller.messages import Orders
 from crm.daemon.documents import Documents
+from crm.daemon.fitness import Fitness
 from crm.daemon.node import Node
 from crm.daemon.policy_client import PolicyClient
 from crm.daemon.settings import DaemonSettings
@@ -32,6 +33,7 @@ from crm.simulator.cluster.link import Link
 from crm.simulator.cluster.loop import CURRENT, Process
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.partial_decisions import ComparedChanges
+from crm.simulator.cluster.probes import SimulatedProbes
 from messaging.client import AttachRefused, MessagingClient
 
 if TYPE_CHECKING:
@@ -203,7 +205,11 @@ async def live(world: ClusterWorld, box: Box, life: int) -> None:
     node.deciding.inputs.offer = lambda *_: None  # type: ignore[method-assign]
     node.fencing.questions.is_scheduled = ASKS_POWER
     _account(world, box, node, life)
+    fitness = Fitness(node, SimulatedProbes(box.hardware), lambda _: (), node.broken)
+    if world.cluster_swarm.half_dead:  # Its timers would only slow down the other scopes.
+        fitness.start()
     await node.run()
+    await fitness.close()
     world.crm_left(box, process)
 
 

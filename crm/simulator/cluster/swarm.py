@@ -127,6 +127,8 @@ class ClusterSwarm:
     """A fault that stays when all others end."""
     edited: bool = False
     """True if an administrator edits the definitions of the resources."""
+    half_dead: bool = False
+    """True if the members probe their network and disk (`half_dead`)."""
     faultless: bool = False
     """True if nothing breaks at all. The rules of `faultless` hold then, too."""
 

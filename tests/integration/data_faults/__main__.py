@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 from collections import deque
+from functools import partial
 from pathlib import Path
 
 from crm.lab.layout import Timers
@@ -56,6 +57,7 @@ def arguments() -> argparse.Namespace:
     )
     parser.add_argument("service", choices=SERVICES)
     parser.add_argument("--nodes", type=int, choices=(2, 3), default=2)
+    parser.add_argument("--half-dead", action="store_true", help="two links, and faults of cables and disks")
     parser.add_argument("--faults", type=int, default=50)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--replay", nargs="+", metavar="STEPS", help="these trials instead of random ones")
@@ -71,6 +73,9 @@ def arguments() -> argparse.Namespace:
     if whole and options.nodes != 2:
         parser.error(f"{options.service} has two nodes; expected --nodes 2")
     patterns, last = (plans.YEAR, ("all-clear",)) if whole else (service.all_patterns, ())
+    if options.half_dead and whole:
+        parser.error(f"--half-dead is not for {options.service}; expected a database or folders")
+    patterns = plans.HALF_DEAD if options.half_dead else patterns
     at_random = plans.at_random(options.seed, options.nodes, options.faults, patterns)
     options.lines = [*(options.replay or at_random), *last]
     try:
@@ -90,7 +95,7 @@ def main() -> int:
     timers = Timers(dead_ms // 5, dead_ms * 3 // 5, dead_ms, dead_ms * 5)
     say(f"{options.service} on {options.nodes} nodes, {'replay' if options.replay else f'seed {options.seed}'}")
     waiting, results = deque(list(enumerate(options.lines, 1))[options.skip :]), []
-    build = building.built if options.service in building.SITES else built
+    build = building.built if options.service in building.SITES else partial(built, second_link=options.half_dead)
     while waiting:
         with build(SERVICES[options.service], options.nodes, timers, options.limit) as site:
             while waiting:

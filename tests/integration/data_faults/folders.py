@@ -82,7 +82,11 @@ def set_up(lab: LabCluster) -> None:
     lab.wait_idle("n1")
     sh(lab, lab.place("db-ip"), f"echo > {LOGS}/session; sync -f {LOGS}")
     protect = f"crm protect app --folder {FOLDER} --folder {QUEUE} --folder {LOGS}"
-    sh(lab, "n1", f"crm configure save {UNMIRRORED}; {protect}; crm configure save {SAVED}")
+    sh(
+        lab,
+        "n1",
+        f"crm configure save {UNMIRRORED}; {protect}; crm resource renew-defaults app; crm configure save {SAVED}",
+    )
 
 
 SERVICE = Service(set_up, Files, "uploads", "$VIGIL_RUN_DIR/*/Folders-*.errors", patterns=plans.FOLDERS)

@@ -17,11 +17,15 @@ ACCIDENTS = {
     "kill:N": "kill the database's server",
     "power-cut": "cut the power of all nodes",
     "fill-disk:N": "fill the node's disk",
+    "fail-disk:N": "half dead: let the node's disk return errors",
+    "lock-disk:N": "half dead: let the kernel make the node's disk read-only",
+    "hang-disk:N": "half dead: let each write to the node's disk wait",
 }
 LOSSLESS = {
     "lag:N": "drop the changes that the standby should get",
     "switchover:N": "switch to the standby; it has to be refused or safe if the standby lags",
     "begin-switchover:N": "the same, and go on at once",
+    "pull:N": "half dead: pull the node's cable to the clients",
     "update": "update one node after the other",
     "stop-all": "stop the cluster, switch all nodes off and on, and start it",
 }
@@ -100,6 +104,9 @@ OTHERS = {
     "shorten-promotion": "MariaDB: give a promotion less time than a long statement needs",
     "snapshot:N": "folders: copy the disk of the running node",
     "served": "wait until a node acknowledges writes",
+    "left:N": "half dead: wait until another node acknowledges writes at the address",
+    "stays:S": "half dead: expect that nothing is fenced or promoted for these seconds",
+    "plug:N": "half dead: plug the node's cable in",
     "recovered": "wait until all standbys follow a primary",
     "noticed:N": "wait until the status admits that the standby lags",
     "all-clear": "site: wait until each alert has its second message; each run ends with this",
@@ -176,6 +183,20 @@ FOLDERS = (
     "switchover:{standby} apply-saved",
     "unmirror:{standby} apply-saved",
 )
+HALF_DEAD = (
+    "pull:0 left:0",
+    "pull:{standby} stays:15",
+    "pull:0 left:0 plug:0 wait:{later} pull:0 stays:10",
+    "{broken}:0 left:0",
+    "{broken}:{standby} served",
+    "hang-disk:0 left:0",
+    "hang-disk:{standby} served",
+    "hang-disk:0 stays:30",
+    "pull:0 wait:{later} crash:{any} wait:{moment}",
+    "pull:0 wait:{later} kill:{any} wait:{moment}",
+    "{broken}:0 wait:{later} crash:0 served",
+)
+"""These need a second link, beside which `cut` means something else. So they have a run of their own."""
 YEAR = (
     *(form.replace(":N", ":{any}") for form in SITE_ACCIDENTS | SITE_WORK),
     *(f"{loss}:{{any}} served" for loss in ("crash", "cut", "pause")),
@@ -237,7 +258,7 @@ def names_in(patterns: tuple[str, ...]) -> set[str]:
 
 def is_calm(steps: list[Step]) -> bool:
     """Return whether the steps are only ordinary work."""
-    return all(step.form in LOSSLESS | CHORES | OTHERS and step.name != "lag" for step in steps)
+    return all(step.form in LOSSLESS | CHORES | OTHERS and step.name not in ("lag", "pull") for step in steps)
 
 
 def may_hit_primary(steps: list[Step]) -> bool:
@@ -268,6 +289,7 @@ def at_random(seed: int, nodes: int, faults: int, patterns: tuple[str, ...] = PA
                 accident=dice.choice(("crash", "pause", "cut", "kill")),
                 moment=round(dice.uniform(0.3, 4), 1),
                 later=round(dice.uniform(2, 8), 1),
+                broken=dice.choice(("fail-disk", "lock-disk")) if "{broken}" in pattern else "",
             )
             faults -= count_faults(parse(line, nodes))
             yield line

@@ -8,6 +8,7 @@ import signal
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -98,6 +99,23 @@ class Site:
         self.run(node, "sh", "-c", disk.FILL).check_returncode()
         self.remedies.append(lambda: self.run(node, "sh", "-c", disk.FREE))
 
+    def pull(self, node: str) -> None:
+        self.lab.ask("cable", node=node, up=False)
+        self.remedies.append(partial(self.plug, node))
+
+    def plug(self, node: str) -> None:
+        with suppress(LabError):  # It is off.
+            self.lab.ask("cable", node=node, up=True)
+
+    def break_disk(self, fault: str, node: str) -> None:
+        """Give a disk a fault of `crm lab disk`. Only a boot repairs one that does not just hang."""
+        self.lab.ask("disk", node=node, fault=fault)
+        self.remedies.append(partial(self._resume_disk if fault == "hang" else self.crash, node))
+
+    def _resume_disk(self, node: str) -> None:
+        with suppress(LabError):  # It is off.
+            self.lab.ask("disk", node=node, fault="resume")
+
     def heal(self) -> None:
         while self._paused:
             self.lab.ask("resume", node=self._paused.pop())
@@ -118,6 +136,7 @@ def built(
     limit_s: float = ANSWER_LIMIT_S,
     interval_s: float = INTERVAL_S,
     forgets: bool = True,
+    second_link: bool = False,
 ) -> Iterator[Site]:
     """Yield a fenced cluster with the database, whose clients have begun. `limit_s`: the time for each wait.
 
@@ -126,7 +145,14 @@ def built(
     """
     with make_labs() as make:
         tie_breaker = TieBreaker.PING if nodes == 2 else TieBreaker.NONE
-        lab = make(nodes=nodes, timers=timers, tie_breaker=tie_breaker, power_on=False, forgetting_disks=forgets)
+        lab = make(
+            nodes=nodes,
+            timers=timers,
+            tie_breaker=tie_breaker,
+            power_on=False,
+            forgetting_disks=forgets,
+            second_link=second_link,
+        )
         room = lab.lab
         for node in room.nodes:
             if forgets:

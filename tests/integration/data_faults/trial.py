@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import recording
@@ -182,6 +183,13 @@ class Trial:
             "kill": site.kill,
             "power-cut": site.power_cut,
             "fill-disk": site.fill_disk,
+            "fail-disk": partial(site.break_disk, "fail"),
+            "lock-disk": partial(site.break_disk, "read-only"),
+            "hang-disk": partial(site.break_disk, "hang"),
+            "pull": site.pull,
+            "plug": site.plug,
+            "left": self._left,
+            "stays": self._stays,
             "lag": site.lag,
             "unlag": site.unlag,
             "switchover": self._switch_over,
@@ -227,6 +235,26 @@ class Trial:
         """Wait for any acknowledgement. A crowd can keep the client of the address out."""
         since, served = time.time(), self._site.clients.served
         await_none(self._site, Check.HEALING, lambda: "" if served(since) else "the service stays down")
+
+    def _left(self, node: str) -> None:
+        since, served = time.time(), self._site.clients.served
+
+        def stays() -> str:
+            return "" if {ADDRESS} < served(since).keys() - {node} else f"the service has not left {node}"
+
+        await_none(self._site, Check.HEALING, stays)
+
+    def _stays(self, seconds: float) -> None:
+        site, since = self._site, time.time()
+        time.sleep(seconds)
+        if fenced := site.lab.fenced_since(since):
+            raise Wrong(Check.PLANNED, f"{', '.join(fenced)} was fenced")
+        before = max(
+            (each for each in site.clients.writes[:] if each.by not in ("", ADDRESS) and each.began < since),
+            key=lambda each: each.began,
+        )
+        if others := site.clients.served(since).keys() - {ADDRESS, before.by}:
+            raise Wrong(Check.PLANNED, f"the service has moved from {before.by} to {', '.join(others)}")
 
     def _follows(self, node: str) -> None:
         site, since = self._site, time.time()

@@ -1,0 +1,96 @@
+"""Measures how long clients wait when the primary loses its cable or its disk, beside a power cut of the same node.
+
+Usage: make half-dead [OPTIONS="--rounds 3 --busy 15 postgresql"]
+
+Two nodes have two links, a ping node, fencing, and the default timers. The clients are those of `make data-faults`, and
+so are the checks. With `--busy`, the processors and the nodes' disks are then overloaded, and nothing may move.
+Needs root. Exit code 1: a check has failed, or a gap is beyond its limit.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import statistics
+import sys
+import time
+
+from data_faults import folders, mariadb, services
+from data_faults.services import sh
+from data_faults.site import Site, built
+from data_faults.trial import Recovery, Trial
+
+from crm.cib.node_faults import ATTRIBUTE
+from crm.config.model import DEFAULT_DEADTIME_MS
+from crm.lab import busy
+from crm.lab.configuration import timers_for
+
+SERVICES = {
+    "postgresql": (services.SERVICES["postgresql"], Trial),
+    "mariadb": (services.SERVICES["mariadb"], mariadb.MariadbTrial),
+    "folders": (folders.SERVICE, folders.FolderTrial),
+}
+PEER = "crash"
+LIMITS_S = {"pull": 10, "fail-disk": 30, "lock-disk": 30, "hang-disk": 90}
+DEFAULT_TIMERS = timers_for(DEFAULT_DEADTIME_MS)
+WRITERS = 4
+WRITE = "while :; do dd if=/dev/zero of=/srv/load{} bs=1M count=64 conv=fsync status=none; done"
+LOOK_S = 2
+
+
+def gap_s(site: Site, kind: type[Trial], fault: str) -> float:
+    # The power cut at the end lets the node forget its fault. Otherwise the next round would count as flapping.
+    result = kind(site, f"{fault}:0 left:0 crash:0").run()
+    if result.wrongs:
+        raise SystemExit("\n".join([*result.diary, *map(str, result.wrongs)]))
+    print(f"  {fault}: {result.gap_s:.1f} s", flush=True)
+    return result.gap_s
+
+
+def overload(site: Site, minutes: float) -> None:
+    """Exit if a node calls itself unfit under load, or if the service moves."""
+    lab, primary = site.lab, Recovery(site).primary()
+    began, seconds = time.time(), round(minutes * 60)
+    for node in site.nodes:
+        for number in range(WRITERS):
+            sh(lab, node, f"setsid timeout {seconds} sh -c '{WRITE.format(number)}' > /dev/null 2>&1 &")
+    with busy.loops(4 * (os.cpu_count() or 1)):
+        while time.time() < began + seconds:
+            if ATTRIBUTE in (said := site.run(primary, "cibadmin", "-Q").stdout):
+                raise SystemExit("\n".join(line for line in said.splitlines() if ATTRIBUTE in line))
+            time.sleep(LOOK_S)
+        load = os.getloadavg()[0]
+    if lab.fenced_since(began) or site.clients.served(began).keys() & {lab.other(primary)}:
+        raise SystemExit("the service has moved under load")
+    print(f"  {minutes:g} minutes at load {load:.0f}, with {WRITERS} writers on each disk: nothing has moved")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("service", nargs="?", choices=SERVICES, help="without it, all are measured")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--busy", type=float, default=0, metavar="MINUTES")
+    options = parser.parse_args()
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
+    missed = False
+    for name in [options.service] if options.service else SERVICES:
+        print(f"{name}: {DEFAULT_TIMERS}", flush=True)
+        service, kind = SERVICES[name]
+        with built(service, timers=DEFAULT_TIMERS, second_link=True) as site:
+            rounds = [{each: gap_s(site, kind, each) for each in (PEER, *LIMITS_S)} for _ in range(options.rounds)]
+            for fault, limit_s in LIMITS_S.items() if rounds else ():
+                gaps, peer_s = [each[fault] for each in rounds], statistics.median(each[PEER] for each in rounds)
+                missed |= max(gaps) > limit_s
+                print(
+                    f"{name}, {fault}: {statistics.median(gaps):.1f} s ({min(gaps):.1f} to {max(gaps):.1f}; limit "
+                    f"{limit_s}), {statistics.median(gaps) / peer_s:.1f} times the {peer_s:.1f} s of a power cut"
+                )
+            if options.busy:
+                overload(site, options.busy)
+    return int(missed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
