@@ -11,6 +11,10 @@ from agents import asking
 from agents.secrecy import covered
 
 TIMEOUT_S: Final = 5
+UNAVAILABLE: Final = "it answered 503"
+"""Beginning of the problem of an application that lives, and declines to serve (RFC 9110, 15.6.4)."""
+PAGE_ATTRIBUTE: Final = "{}-unavailable-until"
+"""Transient node attribute, with the id of a check: until when it waits for the end of a 503, in seconds since 1970."""
 _PORTS: Final = {"http": 80, "https": 443, "tcp": 0}
 _EXPECTED: Final = "expected http://localhost:8080/health, https://..., tcp://localhost:8080 or a command"
 
@@ -37,6 +41,11 @@ def url_of(check: str) -> SplitResult | None:
 
 def port_of(url: SplitResult) -> int:
     return _PORTS[url.scheme] if url.port is None else url.port
+
+
+def is_maintenance_page(check: str, found: str) -> bool:
+    """Return whether a result of `problem` is the answer 503. A command may print anything."""
+    return url_of(check) is not None and found.split()[:3] == UNAVAILABLE.split()
 
 
 def problem(check: str, timeout_s: float = TIMEOUT_S, *, address: str = "") -> str:

@@ -5,6 +5,10 @@ failures since. Each monitor asks only once, because the recovery of a crashed u
 
 A restart by a person excuses failures for `warmup`. A loop of restarts must not, so the file also lists the starts of
 units since the last answer.
+
+An application that answers 503 lives, and usually updates itself. A restart would break the update, and a move would
+take its marker along. So a monitor only reports that, until `maintenance_time` is over. A second file has the
+beginning. Only a good answer ends that time, so an application that alternates between 503 and silence fails, too.
 """
 
 from __future__ import annotations
@@ -14,16 +18,21 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import ClassVar, Final
 
 from agents import unit_parts
-from agents.health_check import TIMEOUT_S, problem, url_of
+from agents.health_check import PAGE_ATTRIBUTE, TIMEOUT_S, is_maintenance_page, problem, url_of
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
+from agents.sdk.agent import cluster_tool
 
 ASK_AGAIN_S: Final = 0.2
 JOURNAL_S: Final = 0.5
 EXCUSED_RESTARTS: Final = 2
 """Restarts of one unit without an answer between them. A person may restart, correct a mistake, and restart again."""
+MAINTENANCE_S: Final = 600
+"""WordPress ignores its marker after the same time."""
+REPORT_S: Final = 3
 _BEGAN: Final = "InactiveExitTimestampMonotonic"
 
 
@@ -42,6 +51,11 @@ class ServiceCheck(Agent):
     warmup: int = parameter(
         "Seconds that the application may need from its start to its first answer", default=90, least=1
     )
+    maintenance_time: int = parameter(
+        "Seconds for which the answer 503 is only reported. It never counts as a good start",
+        default=MAINTENANCE_S,
+        least=0,
+    )
     units: str = parameter("The application's systemd units. Their restart by hand is no failure", default="")
 
     def validate(self) -> None:
@@ -51,6 +65,7 @@ class ServiceCheck(Agent):
             raise Misconfigured(str(error)) from None
 
     def start(self) -> None:
+        self._end_page()
         began = time.monotonic()
         deadline = began + min(self.warmup, self.timeout_s - self.answer_timeout - 1)
         while found := problem(self.check, self.answer_timeout):
@@ -63,6 +78,7 @@ class ServiceCheck(Agent):
 
     def stop(self) -> None:
         self.file("state").unlink(missing_ok=True)
+        self._end_page()
 
     def monitor(self) -> State:
         if not self.file("state").exists():
@@ -72,8 +88,15 @@ class ServiceCheck(Agent):
         answered, failures, *known = self.file("state").read_text(encoding="ascii").split()
         if not (found := problem(self.check, self.answer_timeout)):
             self._record(time.monotonic(), 0)
+            self._end_page()
             return State.RUNNING
-        units, since = self._units(), float(answered)
+        since = float(answered)
+        if self.maintenance_time and is_maintenance_page(self.check, found):
+            if self._awaits_end_of_page():
+                self._record(since, 0)
+                return State.RUNNING
+            found += f" for more than {self.maintenance_time} s"
+        units = self._units()
         starts = {*known, *(f"{each['Id']}={each[_BEGAN]}" for each in units if _time(each, _BEGAN) > since)}
         restarts = max(Counter(each.partition("=")[0] for each in starts).values(), default=0)
         excused = restarts <= EXCUSED_RESTARTS and any(self._is_restarted(each, since) for each in units)
@@ -81,6 +104,36 @@ class ServiceCheck(Agent):
         if not excused and int(failures) + 1 >= self.fall:
             raise self._failure(found, since)
         return State.RUNNING
+
+    def _awaits_end_of_page(self) -> bool:
+        """Report a maintenance page, and return whether it still has time."""
+        file = self.file("page")
+        try:
+            began, began_s = map(float, file.read_text(encoding="ascii").split())
+        except (OSError, ValueError):
+            began, began_s = time.monotonic(), time.time()
+            file.write_text(f"{began} {began_s}\n", encoding="ascii")
+            self.log(f"the check gets 503. That counts as maintenance for {self.maintenance_time} s", "WARNING")
+        # Each monitor repeats it, because the cluster forgets the attribute when Vigil restarts.
+        self._report("-v", int(began_s) + self.maintenance_time)
+        return time.monotonic() - began < self.maintenance_time
+
+    def _end_page(self) -> None:
+        """End the time and the report of a maintenance page. An empty file is left while the report stands."""
+        if (file := self.file("page")).exists():
+            with suppress(OSError):  # A stop must not fail for that.
+                file.write_bytes(b"")
+                if self._report("-D"):
+                    file.unlink()
+
+    def _report(self, *change: object) -> bool:
+        name = PAGE_ATTRIBUTE.format(self.instance.partition(":")[0])
+        try:
+            self.run(cluster_tool("crm_attribute"), "-l", "reboot", "-n", name, *change, timeout_s=REPORT_S)
+        except AgentFailure as failure:  # A busy cluster is no reason to restart the service.
+            self.log(f"{name} was not changed: {failure}", "WARNING")
+            return False
+        return True
 
     def _has_ended(self, name: str) -> bool:
         """Return whether waiting for a unit is useless. One that a socket or a timer starts may be idle."""

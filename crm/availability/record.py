@@ -7,6 +7,8 @@ and a correction is just another piece. Time without a piece is unknown.
 The stored form has one JSON list a line, so damage costs only the damaged lines:
 
     [BEGIN_MS, END_MS, EVIDENCE, KIND, TEXT, CAUSE, [SERVICE, ...]]
+
+The text says why a service is down or unknown. For one that is up, it names the nodes (`crm.availability.served`).
 """
 
 from __future__ import annotations
@@ -125,7 +127,9 @@ def _filled(pieces: Iterable[Piece]) -> Iterator[Span]:
             yield Span(at_ms, each.begin_ms, State.UNKNOWN if counts else State.ABSENT, _UNRECORDED)
         state, at_ms = each.evidence.state, each.end_ms
         counts = state is not State.ABSENT and (counts or state is State.UP or each.why.kind is Kind.FAILURE)
-        yield Span(each.begin_ms, at_ms, state if counts else State.ABSENT, each.why)
+        yield Span(
+            each.begin_ms, at_ms, state if counts else State.ABSENT, NO_REASON if state is State.UP else each.why
+        )
 
 
 def of_log(service: str, logged: Iterable[Span], end_ms: int) -> Iterator[Piece]:
@@ -144,7 +148,11 @@ def by_day(pieces: Iterable[Piece]) -> dict[str, list[Piece]]:
         for day in range(each.begin_ms // DAY_MS, (each.end_ms - 1) // DAY_MS + 1):
             part = each._replace(begin_ms=max(each.begin_ms, day * DAY_MS), end_ms=min(each.end_ms, (day + 1) * DAY_MS))
             found.setdefault(day, []).append(part)
-    return {f"{date(1970, 1, 1) + timedelta(day)}.jsonl": parts for day, parts in found.items()}
+    return {day_file(day): parts for day, parts in found.items()}
+
+
+def day_file(day: int) -> str:
+    return f"{date(1970, 1, 1) + timedelta(day)}.jsonl"
 
 
 def encode(pieces: Iterable[Piece]) -> str:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
+from crm.availability import served
 from crm.availability.record import Evidence
 from crm.availability.services import Services
 from crm.availability.witness import Loss, Sighting
@@ -127,7 +128,7 @@ class Sight:
         heard = {node for node, role in places if role is not Role.UNSEEN and self.is_heard(node)}
         if watched := heard - services.unwatched_nodes:
             self.forget(service)
-            return Sighting(Evidence.SEEN_UP if members.me in watched else Evidence.REPORTED_UP)
+            return Sighting(Evidence.SEEN_UP if members.me in watched else Evidence.REPORTED_UP, served.on(watched))
         if heard:
             return _MAINTENANCE
         nodes = sorted({node for node, _ in places})

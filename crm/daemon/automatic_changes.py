@@ -80,7 +80,7 @@ async def remove_window(cib: Replication, path: str) -> None:
         await cib.request(Operation(Kind.DELETE, xpath=path), automatic=True)
     except ApiError as error:
         if error.code != errors.NOT_FOUND:  # Somebody has ended or extended it meanwhile.
-            _log.warning("an expired maintenance window is still in the configuration: %s", error)
+            _log.warning("an expired maintenance window or drill is still in the configuration: %s", error)
 
 
 async def disable(cib: Replication, resource: str) -> None:

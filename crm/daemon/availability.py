@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Any, Final, TypeVar
 
 from crm.api import errors
@@ -20,6 +21,7 @@ from crm.api.server import Call
 from crm.availability import record
 from crm.availability.lookout import Lookout, Situation
 from crm.availability.record import Evidence, Piece
+from crm.availability.served import Served
 from crm.availability.witness import Listener, Witness
 from crm.controller.status import Update
 from crm.daemon import clock
@@ -42,6 +44,8 @@ LIMIT_S: Final = 10.0
 """Time for another member, or for the disk."""
 STEPS: Final = 100
 """Number of instances or services that are looked at in one round of the event loop."""
+MAX_SERVED: Final = 500
+"""With more primitives, the status does not say where each has served."""
 _METHOD: Final = "availability.record"
 _STOPPED: Final = Why(Kind.CHANGE, "the whole cluster was shut down")
 
@@ -63,6 +67,8 @@ class Recorder:
         """The services that were down when the whole cluster was stopped."""
         self._unfetched = False
         self._refused = False
+        self._served, self._is_summed_up = Served(), False
+        node.served = self.served
         node.api.method(_METHOD, self.answer)
         node.peers.handler(_METHOD, self._answer_peer)
 
@@ -84,6 +90,15 @@ class Recorder:
     def places(self, service: str, *, watched: bool = False) -> set[str]:
         """See `Sight.places`."""
         return self._lookout.places(service, watched=watched)
+
+    def served(self) -> dict[str, Any] | None:
+        """Return when each primitive has last served on each node; None until the stored record is read."""
+        primitives = self._node.cib.document.iterfind("configuration/resources//primitive")
+        names = {*(each.get("id", "") for each in islice(primitives, MAX_SERVED + 1)), *self._lookout.recorded}
+        if not self._is_summed_up or len(names) > MAX_SERVED or self._tasks[0].done():
+            return None
+        self._collect()
+        return self._served.to_json(sorted(names))
 
     def note_silence(self, services: Sequence[str], since_ms: int, text: str) -> None:
         """Record that running services have served no client until now. That outranks what their own node has seen."""
@@ -161,8 +176,13 @@ class Recorder:
         task.add_done_callback(ended)
         return await asyncio.shield(task)
 
+    def _collect(self) -> None:
+        pieces = self._witness.take()
+        self._served.add(pieces)
+        self._files.offer(pieces)
+
     async def _save(self) -> None:
-        self._files.offer(self._witness.take())
+        self._collect()
         try:
             await self._on_disk(self._files.save)
         except OSError as error:
@@ -186,6 +206,9 @@ class Recorder:
     # --- other members, and clients ----------------------------------------------------------------------------------
 
     async def _complete(self) -> None:
+        with suppress(OSError):  # The first write reports it.
+            self._served.merge(await self._on_disk(self._files.summary))
+            self._is_summed_up = True
         fetched_ms, fetched_in = clock.now_ms(), None
         while True:
             await asyncio.sleep(TICK_S)
@@ -214,7 +237,7 @@ class Recorder:
             while True:
                 async with asyncio.timeout(LIMIT_S):
                     page = await self._node.peers.call(member, _METHOD, {"after": after, "known": known})
-                await self._on_disk(partial(self._files.take, page["texts"]))
+                self._served.merge(await self._on_disk(partial(self._files.take, page["texts"])))
                 if not (after := page["next"]):
                     return True
         except ApiError as error:

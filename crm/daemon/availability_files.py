@@ -14,6 +14,7 @@ from typing import Final
 
 from crm.availability import record
 from crm.availability.record import Evidence, Piece
+from crm.availability.served import Served
 from messaging.durable import sync_folder, write_atomically
 
 PAGE_BYTES: Final = 1 << 20
@@ -62,9 +63,15 @@ class AvailabilityFiles:
         self._merge(self._recent)
         self._recent = []
 
-    def take(self, texts: Iterable[str]) -> None:
-        """Merge files of another member into the own ones."""
-        self._merge(piece for text in texts for piece in record.decode(text))
+    def take(self, texts: Iterable[str]) -> Served:
+        """Merge files of another member into the own ones. Return their summary."""
+        pieces = [piece for text in texts for piece in record.decode(text)]
+        self._merge(pieces)
+        return Served(pieces)
+
+    def summary(self) -> Served:
+        names = (*self._days(), record.RECENT_FILE)
+        return Served(piece for name in names for piece in record.decode(self._read(name)))
 
     def checksums(self) -> dict[str, int]:
         """Return a checksum of each day's file."""

@@ -17,7 +17,7 @@ from crm.api.errors import ApiError
 from crm.cib.wire import Unsaved
 from crm.daemon import clock, lock_manager
 from messaging.risk import Risk
-from messaging.silent_links import silent_links
+from messaging.silent_links import flapping_links, narrow_links, silent_links
 
 if TYPE_CHECKING:
     from crm.daemon.node import Node
@@ -117,10 +117,11 @@ class MemberFacts:
         risks = [
             Risk(f"{each.reason}. {self._advice(each)}", "unsaved", [node.name_of(who)]) for who, each in complaints
         ]
-        links, unanswered = [], []
+        links: dict[str, Any] = {}
+        unanswered = []
         try:
             risks += await self._risks()
-            links = silent_links(await node.group.ask_messaging("links"))
+            links = await node.group.ask_messaging("links")
         except (ApiError, TimeoutError) as error:
             # Messaging on corosync refuses questions that it has no answer to.
             if not (isinstance(error, ApiError) and error.code == errors.REFUSED):
@@ -128,7 +129,9 @@ class MemberFacts:
         awaited = await lock_manager.awaited_nodes() if node.settings.corosync else []
         facts = {
             "risks": [each.to_json() for each in risks],
-            "links": [each.to_json() for each in links],
+            "links": [each.to_json() for each in silent_links(links)],
+            "flapping_links": [each.to_json() for each in flapping_links(links)],
+            "narrow_links": [each.to_json() for each in narrow_links(links)],
             "unanswered": [*unanswered, "DLM"] if awaited is None else unanswered,
             "dlm_awaits": [node.name_of(each) for each in awaited or ()],
             "crashing": sorted(map(node.name_of, node.controller.crashing(clock.now_ms()))),

@@ -20,7 +20,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from crm.api.server import ApiServer, Hub
@@ -113,6 +113,8 @@ class Node:
         )
         self.fencing = Fencing(self.executing.runner, self.peers, NodeHost(self))
         self.conditions = Board()
+        self.served: Callable[[], object] = lambda: None
+        """Returns where each primitive has served, once the availability record is kept."""
         self.member_facts = MemberFacts(self)
         self.hub = Hub()
         self.journal.listeners.append(self.hub.publish)

@@ -39,6 +39,7 @@ def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor | None) -> 
         "update_heartbeats": _heartbeats(node),
         "alert_failures": _alert_failures(node),
         "conditions": node.conditions.described(clock.now_ms()),
+        "served": node.served(),
         "reasons": node.journal.given.reasons,
     }
 

@@ -22,6 +22,7 @@ from agents.environment import base_environment
 from agents.process import run_process
 from crm.api.errors import ApiError
 from crm.api.server import Call
+from crm.cib import drills
 from crm.cib.maintenance import is_left_alone
 from crm.cib.settings import Reader
 from crm.cib.windows import Scope, Window, endings, windows
@@ -67,14 +68,14 @@ class WindowChecks:
         self._remove_expired()
 
     def _remove_expired(self) -> None:
-        """On the DC, remove the windows that have expired, and come back at the end of the next one."""
+        """On the DC, remove the windows and the drills' constraints that have expired, and come back for the next."""
         if self._removal is not None:
             self._removal.cancel()
         node, now_s = self._node, clock.wall()
         view = node.controller.view
         if node.controller.dc != node.settings.node_id or view is None or not view.quorate:
             return
-        ends = endings(node.cib.document)
+        ends = endings(node.cib.document) | drills.endings(node.cib.document, int(now_s))
         # One at a time: each removal is a change of the configuration, which leads here again.
         if expired := next((path for path, end_s in ends.items() if end_s <= now_s), None):
             self._start(automatic_changes.remove_window(node.cib, expired))

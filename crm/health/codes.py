@@ -34,6 +34,8 @@ class Code(StrEnum):
     UNEXPECTED_COPY = "unexpected-copy"
     SPARE_UNABLE = "spare-unable"
     SPARE_UNKNOWN = "spare-unknown"
+    DRILL_FAILED = "drill-failed"
+    MAINTENANCE_PAGE = "maintenance-page"
     SERVICE_UNREACHABLE = "service-unreachable"
     CONDITION_UNMET = "condition-unmet"
     NODES_DIFFER = "nodes-differ"
@@ -83,6 +85,8 @@ class Code(StrEnum):
     NO_ANSWER = "no-answer"
     NEXT_FAULT_RISK = "next-fault-risk"
     LINK_SILENT = "link-silent"
+    LINK_FLAPPING = "link-flapping"
+    LINK_MTU = "link-mtu"
     DAEMON_DOWN = "daemon-down"
     CRM_CRASHING = "crm-crashing"
     MIXED_VERSIONS = "mixed-versions"
@@ -173,6 +177,8 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.UNEXPECTED_COPY: _data(Evidence.NODE, becomes=(Code.SPARE_UNKNOWN, Code.MULTIPLE_ACTIVE)),
     Code.SPARE_UNABLE: _failover(Evidence.CHECK, After.DISK, becomes=_BAD_SPARE),
     Code.SPARE_UNKNOWN: _failover(Evidence.NODE, _NO_SPARE | After.DISK, becomes=_BAD_SPARE),
+    Code.DRILL_FAILED: _failover(incidental=True),
+    Code.MAINTENANCE_PAGE: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE, After.NEED, incidental=True),
     Code.SERVICE_UNREACHABLE: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.ANSWER, After.NEED, incidental=True),
     Code.CONDITION_UNMET: _failover(Evidence.CHECK, After.DISK, becomes=_BAD_SPARE, incidental=True),
     Code.NODES_DIFFER: _failover(Evidence.CHECK, patience=Patience.LONG, incidental=True),
@@ -227,6 +233,10 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.NO_ANSWER: _unknown(Heading.CHECKS, Evidence.MEMBER, patience=Patience.LONG, update=InUpdate.WAITS),
     Code.NEXT_FAULT_RISK: _risk(Impact.FAILOVER, Heading.FAILOVER),
     Code.LINK_SILENT: Row(Impact.OTHER, Heading.LINKS, Evidence.MEMBER, remedy=_DOCTOR),
+    Code.LINK_FLAPPING: Row(
+        Impact.OTHER, Heading.LINKS, Evidence.MEMBER, remedy=_DOCTOR, becomes=(Code.LINK_SILENT,), incidental=True
+    ),
+    Code.LINK_MTU: Row(Impact.OTHER, Heading.LINKS, Evidence.MEMBER, remedy=_DOCTOR, incidental=True),
     Code.DAEMON_DOWN: Row(
         Impact.FAILOVER, Heading.DAEMONS, Evidence.MEMBER, update=InUpdate.WAITS, listed_as="not running"
     ),

@@ -10,6 +10,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -162,10 +163,26 @@ def of_cluster(target: Target) -> Known:
     return _joined(pieces, logged, now_ms, limits)
 
 
-def _record(target: Target) -> tuple[list[Piece], set[str], int]:
+def outages_ms(target: Target, primitives: Collection[str], moments_ms: Sequence[int]) -> list[int | None]:
+    """Return for how long a service was down from each moment to the next, and from the last one until now.
+
+    None: the record of the node that answers does not tell.
+    """
+    pieces, _, now_ms = _record(target, after=record.day_file(moments_ms[0] // record.DAY_MS - 1))
+    spans = record.spans(each for each in pieces if each.service in primitives)
+    whole, found = joined(list(spans.values())), list[int | None]()
+    for begin_ms, end_ms in pairwise((*moments_ms, now_ms)):
+        lengths = ((each.state, min(each.end_ms, end_ms) - max(each.begin_ms, begin_ms)) for each in whole)
+        within = [(state, length_ms) for state, length_ms in lengths if length_ms > 0]
+        is_known = bool(within) and all(state in (events.State.UP, events.State.DOWN) for state, _ in within)
+        found.append(sum(each for state, each in within if state is events.State.DOWN) if is_known else None)
+    return found
+
+
+def _record(target: Target, **part: str) -> tuple[list[Piece], set[str], int]:
     """Return the cluster's record, the nodes that did not answer, and the cluster's time."""
     try:
-        pages = [target.call("availability.record")]
+        pages = [target.call("availability.record", **part)]
     except ApiError as error:
         if error.code != errors.UNKNOWN_METHOD:
             raise

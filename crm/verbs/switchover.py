@@ -63,6 +63,10 @@ class Switch:
     def end(self, target: Target) -> None:
         moves.clear(target, self.resource, self.node, promoted=True)
 
+    def keep(self, target: Target, state: ClusterState) -> None:
+        """Let the new primary keep its role without a constraint, for a caller that has moved the role itself."""
+        _set_attributes(target, self.node, _lasting_scores(state, self))
+
     def is_done(self, state: ClusterState) -> bool:
         return self.node in moves.active_on(find(state, self.resource), promoted=True)
 

@@ -26,11 +26,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from messaging.effects import Level, Report
 from messaging.errors import Malformed
+from messaging.links.flaps import Flaps
 
 REPORTS = 4
 """Number of reports in one heartbeat. With 32 nodes, every eighth heartbeat has a report about a certain node."""
@@ -70,6 +71,7 @@ class _Path:
     by_unicast: bool = False
     up_us: int = 0
     """Time at which the link came up. Reports about a group are complete only a moment later."""
+    flaps: Flaps = field(default_factory=Flaps)
 
 
 class LinkMonitor:
@@ -148,6 +150,10 @@ class LinkMonitor:
         path = self._paths.get((link, peer))
         if path is None or not data or len(data) < 1 + data[0] * _REPORT.size:
             raise Malformed("a heartbeat without its reports")
+        lost, silent_us = sequence - path.newest - 1, now_us - path.heard_us
+        # Without a silence, this node's own buffer has overflowed, or packets have overtaken each other.
+        if path.newest and lost > 0 and silent_us > self._warntime_us // 2:
+            path.flaps.on_gap(sequence, lost, silent_us, now_us)
         path.heard_us = now_us
         if sequence > path.newest or path.newest_us < now_us - self._deadtime_us:
             path.newest, path.newest_us = sequence, now_us
@@ -175,6 +181,7 @@ class LinkMonitor:
         for (_, other), path in self._paths.items():
             if other == peer:
                 path.newest = path.newest_us = 0
+                path.flaps = Flaps()
 
     # --- what follows from it
 
@@ -277,6 +284,7 @@ class LinkMonitor:
                     "loss_out": (path.loss_there or 0) / 10 if there else None,
                     "rtt_ms": None if path.rtt_us is None or state is not LinkState.UP else path.rtt_us / 1000,
                     "by_unicast": path.by_unicast,
+                    "flapping": path.flaps.status(now_us),
                 }
             )
         return answer

@@ -26,6 +26,7 @@ from messaging.errors import Malformed, SetupError
 from messaging.frame import LINK_AT, LOSS_SPAN, REFUSAL, FrameCodec, Packet, Rejection
 from messaging.links.monitor import LinkMonitor
 from messaging.links.serial import ABSENT, HEARTBEAT, PIECE, SerialLink
+from messaging.links.sizes import SizeProbe
 from messaging.links.tcp import Streams
 from messaging.links.udp import Address, Beside, UdpLink
 
@@ -81,6 +82,7 @@ class Network:
         )
         self._peers = [node.node_id for node in config.nodes if node.node_id != config.node_id]
         frames.living = lambda peer: bool(self.monitor.fresh_links(peer, now_us()))
+        self._sizes = SizeProbe()
         self._lives: dict[int, int] = {}
         self.links = [self._make(link) for link in config.links]
         self.streams = Streams(config, frames, incarnation, emit, self._ways, self._on_word)
@@ -172,6 +174,7 @@ class Network:
                 each.close()
         self.links = sorted(kept, key=lambda link: link.number)
         self._config, self._next = config, None
+        self._sizes.close()
         self._watch([config])
         self.streams.settle(config)
         if self._doctor is not None:
@@ -228,6 +231,7 @@ class Network:
         for link in self.links:
             link.close()
         self.streams.shut()
+        self._sizes.close()
         if self._doctor is not None:
             self._doctor.close()
 
@@ -422,6 +426,13 @@ class Network:
             for each in self.links:
                 if each.number not in heard:
                     each.renew()
+            self._sizes.step(self._working_ends(now), now)
+
+    def _working_ends(self, now: int) -> dict[tuple[int, int], tuple[str, str]]:
+        """Return both addresses of each network over which a peer is heard, by link and peer."""
+        networks = {each.number: each for each in self.links if isinstance(each, UdpLink) and self._next is None}
+        paths = ((link, peer) for peer in self._peers for link in self.monitor.fresh_links(peer, now))
+        return {(link, peer): ends for link, peer in paths if link in networks and (ends := networks[link].ends(peer))}
 
     def status(self) -> list[dict[str, Any]]:
         """Return the state of all links, for `query("links")`."""
@@ -434,6 +445,9 @@ class Network:
             for each in peers:
                 peer = int(str(each["id"]))
                 each["stream"] = self.streams.link_of(peer) == link.number
+                each["lost_bytes"] = self._sizes.lost_bytes((link.number, peer))
+                if isinstance(link, SerialLink):  # A slow line skips heartbeats on purpose.
+                    each["flapping"] = None
             answer.append(
                 {
                     "number": link.number,

@@ -103,6 +103,7 @@ class UdpLink:
             for node in config.nodes
             if node.node_id != config.node_id
         }
+        self._own_address = resolve(self._own)[1][0]
         self._peers = peers
         self._targets = UdpLink.targets_of(config, self._link)
         # A second read only to learn that there is nothing more costs as much as the first.
@@ -111,6 +112,10 @@ class UdpLink:
     @property
     def host(self) -> str:
         return self._own.host
+
+    def ends(self, peer: int) -> tuple[str, str] | None:
+        """Return the numeric addresses of this node and a peer."""
+        return (self._own_address, self._peers[peer][0]) if peer in self._peers else None
 
     @property
     def numbers(self) -> tuple[int, ...]:

@@ -16,21 +16,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import socket
-import struct
 from collections.abc import Callable
 from typing import Any
 
 from messaging.config import Endpoint, MessagingConfig, TieBreakerConfig
 from messaging.errors import SetupError
+from messaging.links.echo import Echo
 from messaging.links.udp import make_room_for_absent_hosts, resolve
 from messaging.tiebreak import Evidence, Tell
 
 URGENT_REPEATS = 3
-_ECHO = struct.Struct(">BBHHH")
-_SOL_RAW = 255
-_ICMP_FILTER = 1
 
 
 def split_target(target: str) -> tuple[str, int | None]:
@@ -47,59 +43,27 @@ def split_target(target: str) -> tuple[str, int | None]:
     return target, None
 
 
-def checksum(data: bytes) -> int:
-    """Return the Internet checksum (RFC 1071)."""
-    if len(data) % 2:
-        data += b"\0"
-    total: int = sum(struct.unpack(f">{len(data) // 2}H", data))
-    while total >> 16:
-        total = (total & 0xFFFF) + (total >> 16)
-    return ~total & 0xFFFF
-
-
 class _Icmp:
     """One socket for all ICMP targets of an address family."""
 
     def __init__(self, family: socket.AddressFamily, on_reply: Callable[[int, str], None]) -> None:
-        self._v6 = family == socket.AF_INET6
-        protocol = socket.IPPROTO_ICMPV6 if self._v6 else socket.IPPROTO_ICMP
-        self._raw = False
-        try:
-            self._socket = socket.socket(family, socket.SOCK_DGRAM, protocol)
-        except PermissionError:
-            self._socket = socket.socket(family, socket.SOCK_RAW, protocol)
-            self._raw = True
-            if not self._v6:  # only echo replies; the mask names what is *not* wanted
-                self._socket.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("@I", ~1 & 0xFFFFFFFF))
-        self._socket.setblocking(False)
-        make_room_for_absent_hosts(self._socket)
-        self._id = os.getpid() & 0xFFFF
+        self._echo = Echo(family)
+        make_room_for_absent_hosts(self._echo.socket)
         self._on_reply = on_reply
         self._loop = asyncio.get_running_loop()
-        self._loop.add_reader(self._socket.fileno(), self._readable)
+        self._loop.add_reader(self._echo.socket.fileno(), self._readable)
 
     def request(self, address: str, sequence: int) -> None:
-        kind = 128 if self._v6 else 8
-        packet = _ECHO.pack(kind, 0, 0, self._id, sequence)
-        packet = _ECHO.pack(kind, 0, checksum(packet), self._id, sequence)
         with contextlib.suppress(OSError):  # a missing route counts as no answer
-            self._socket.sendto(packet, (address, 0))
+            self._echo.request(address, sequence)
 
     def _readable(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                data, source = self._socket.recvfrom(2048)
-                if self._raw and not self._v6:
-                    data = data[(data[0] & 0x0F) * 4 :]
-                if len(data) < _ECHO.size:
-                    continue
-                kind, _, _, ident, sequence = _ECHO.unpack_from(data)
-                if kind == (129 if self._v6 else 0) and (not self._raw or ident == self._id):
-                    self._on_reply(sequence, str(source[0]))
+        for sequence, source in self._echo.replies():
+            self._on_reply(sequence, source)
 
     def close(self) -> None:
-        self._loop.remove_reader(self._socket.fileno())
-        self._socket.close()
+        self._loop.remove_reader(self._echo.socket.fileno())
+        self._echo.socket.close()
 
 
 class PingTieBreaker:

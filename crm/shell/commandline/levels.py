@@ -17,6 +17,7 @@ LEVELS: Final[dict[str, str]] = {
     "cluster": "crm.shell.commands.cluster",
     "protect": "crm.shell.commands.protect",
     "unprotect": "crm.shell.commands.unprotect",
+    "drill": "crm.shell.commands.drill",
     "why": "crm.shell.commands.why",
     "events": "crm.shell.commands.events",
     "history": "crm.shell.commands.history",
@@ -46,7 +47,7 @@ ABBREVIATIONS: Final = {"st": "status", "cfg": "configure", "cf": "configure", "
 COMMANDS: Final = frozenset(
     {
         *("status", "why", "events", "availability", "verify", "report", "options", "help", "rehearse"),
-        *("import", "export", "console", "protect", "unprotect"),
+        *("import", "export", "console", "protect", "unprotect", "drill"),
     }
 )
 """Names that are commands, not levels. They cannot be entered."""

@@ -14,7 +14,7 @@ from crm.shell.session import ShellError, only_reading
 from crm.shell.shell import shell_of
 
 ALLOWED: Final[Mapping[str, str]] = {
-    "": "status why events availability verify rehearse protect unprotect",
+    "": "status why events availability verify rehearse protect unprotect drill",
     "configure": (
         "show load apply save edit delete rm rename modgroup erase verify simulate ptest commit refresh set "
         "get-property filter default-timeouts schema graph impact node rsc_template primitive monitor bundle group "
@@ -31,7 +31,7 @@ ALLOWED: Final[Mapping[str, str]] = {
     "fencing": "check history setup",
     "alert": "add",
     "maintenance": "check",
-    "cluster": "check wait wait_for_startup status health metrics links quorum",
+    "cluster": "check wait wait_for_startup status health metrics links quorum serve-alone",
     "history": "latest transitions transition resource node log info events peinputs show diff wdiff",
     "ra": "classes providers list info meta",
     "cib": "use list diff history rollback commit version",

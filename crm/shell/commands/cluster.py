@@ -20,6 +20,7 @@ from crm.shell.cluster import (
     reloading,
     rolling,
     rotating,
+    serving_alone,
     upgrading,
     votes,
 )
@@ -40,6 +41,7 @@ __all__ = [
     "rolling",
     "rotating",
     "running",
+    "serving_alone",
     "upgrading",
     "votes",
 ]

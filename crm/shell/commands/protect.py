@@ -151,4 +151,5 @@ def _fulfil(context: typer.Context, wish: Wish | GuestWish, *, as_json: bool) ->
     from crm.shell.working import Dialog, carry_out
 
     plan = partial(taking.plan, wish=wish) if isinstance(wish, Wish) else partial(guests.plan, wish=wish)
-    carry_out(Dialog(shell_of(context), "Still unprotected:"), plan, as_json=as_json)
+    work = carry_out(Dialog(shell := shell_of(context), "Still unprotected:"), plan, as_json=as_json)
+    (shell.warn if as_json else shell.say)(f"To prove the failover by doing it:  crm drill {work.name}")

@@ -18,6 +18,7 @@ from rich.text import Text
 from crm.health.row import Level
 from crm.shell.status.fold import Folded, fold
 from crm.verbs.replication import Progress
+from crm.verbs.status import served
 from crm.verbs.status.conditions import age_text
 from crm.verbs.status.headline import shown_notices
 from crm.verbs.status.model import Ban, ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
@@ -99,6 +100,7 @@ def render(status: ClusterStatus, style: Style) -> list[Text]:
         _section("Moves and bans", (line for ban in status.bans if not ban.expired for line in _ban(ban, style)))
     )
     lines.extend(_section("Replication", _replication(status, style)))
+    lines.extend(_section("Spares (crm drill RESOURCE tries them)", _spares(status, style)))
     lines.extend(_section("Failures", _failures(status, style)))
     lines.extend(_section("Fencing", _fencing(status, style)))
     lines.extend(_section("Checks", _checks(status, style) if style.full else ()))
@@ -307,6 +309,11 @@ def _replication(status: ClusterStatus, style: Style) -> Iterable[Text]:
         mark = style.glyphs.bad if not each.progress.is_safe else style.glyphs.on
         line = Text("  ").append(mark, look).append(f" {each.resource}: {each.node} ").append(each.in_full, look)
         yield from wrapped(line, style, 6)
+
+
+def _spares(status: ClusterStatus, style: Style) -> Iterable[Text]:
+    for line in served.sentences(status.spares, lambda at_s: _when(at_s, status, style), full=style.full):
+        yield from wrapped(Text(f"  {line}"), style, 6)
 
 
 # --- what went wrong --------------------------------------------------------------------------------------------------

@@ -69,6 +69,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     from crm.health.row import Level
     from crm.verbs import migrations
     from crm.verbs.status.headline import shown_notices, stopped_service
+    from crm.verbs.status import served
     from crm.verbs.status.read import of_state
     from crm.verbs.status.verdict import absent, why_absent
 
@@ -98,6 +99,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         *(line for notice in others for line in _notice(notice)),
         *(f"  {line}" for line in migrations.under_way(state.all_resources)),
         *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),
+        *(f"  {line}" for line in served.sentences(status.spares)),
     ]
 
 

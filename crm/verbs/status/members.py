@@ -12,11 +12,25 @@ from typing import Any, Final
 from crm.health.codes import Code
 from crm.health.finding import Finding, Identity
 from crm.health.row import LOG, Level
-from crm.verbs.status.remedy import Remedy, Step
+from crm.verbs.status.remedy import NOTHING, Remedy, Step
 
 _Facts = Mapping[str, Any]
 _OF_OTHERS: Final = ("tie-breaker", "unsaved")
 """All members report these risks, and name the nodes that have them."""
+_CABLE: Final = Remedy(
+    Step("Check the cable, the switch port and the network card. The finding ends after five calm minutes."),
+    Step("To see the losses", "crm cluster links"),
+)
+_MTU: Final = Remedy(
+    Step("Give both nodes, and all between them, the same MTU. Until then, replication and clients may hang."),
+    Step("To see which sizes pass", "crm cluster doctor"),
+)
+_RISKS: Final = (
+    ("risks", Code.NEXT_FAULT_RISK, Level.ERROR, NOTHING),
+    ("links", Code.LINK_SILENT, Level.WARNING, NOTHING),
+    ("flapping_links", Code.LINK_FLAPPING, Level.WARNING, _CABLE),
+    ("narrow_links", Code.LINK_MTU, Level.WARNING, _MTU),
+)
 
 
 def read(about: Mapping[str, Any]) -> list[Finding]:
@@ -51,10 +65,10 @@ def _of_older_daemon(about: Mapping[str, Any]) -> dict[str, _Facts]:
 
 def _risks(member: str, facts: _Facts) -> Iterator[Finding]:
     """Yield the problems that would matter at the next fault. Nothing else shows them while everything runs."""
-    for kind, code, level in (("risks", Code.NEXT_FAULT_RISK, Level.ERROR), ("links", Code.LINK_SILENT, Level.WARNING)):
+    for kind, code, level, remedy in _RISKS:
         for each in facts.get(kind, ()):
             text, nodes = each["text"], each["nodes"]
-            found = Finding(code, level, "", f"On {member}, {text}.", node=member, condition=each["condition"])
+            found = Finding(code, level, "", f"On {member}, {text}.", remedy, node=member, condition=each["condition"])
             if found.condition in _OF_OTHERS:
                 text = text if text.partition(" ")[0] in nodes else text[:1].upper() + text[1:]
                 yield from (replace(found, cause=f"{text}.", node=node) for node in nodes)

@@ -183,6 +183,19 @@ class FailCount:
 
 
 @dataclass(frozen=True, slots=True)
+class Spare:
+    """A node that is meant to take a service over. The times are in seconds since 1970.
+
+    `served`: when it has last served it. If that is 0, it has not since `not_since`; or never, if that is 0, too.
+    """
+
+    service: str
+    node: str
+    served: int
+    not_since: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Fencing:
     target: str
     action: str
@@ -234,6 +247,7 @@ class ClusterStatus:
     checks: tuple[Checked, ...] = ()
     acceptances: Mapping[str, str] = field(default_factory=dict, hash=False)
     """See `crm.cib.acceptances`."""
+    spares: tuple[Spare, ...] = ()
 
     @property
     def notices(self) -> tuple[Notice, ...]:

@@ -23,9 +23,11 @@ from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, ticket_users
 from crm.verbs.gate import RENEW, Gate
 from crm.verbs.status import (
+    alone,
     copies,
     fence_notices,
     held_up,
+    maintenance_pages,
     members,
     promotion,
     routes,
@@ -95,6 +97,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
         promotion.read(state, {each.subject for each in found if each.code in ROWS[Code.NO_PROMOTABLE_STANDBY].becomes})
     )
     found.extend(routes.read(state))
+    found.extend(maintenance_pages.read(state))
     found.extend(_slow_stops(state))
     found.extend(held_up.read(state, about, [each for each in found if each.code is Code.FENCING_WAITS]))
     found.extend(spare.read(state))
@@ -110,7 +113,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_cib(about.get("cib") or {}))
     found.extend(given_reason(state))
     found.extend(earlier_reasons(state, about))
-    return worst_first(found)
+    return worst_first(alone.advised(state, about, found, quorate=quorate))
 
 
 def _versions(controller: Mapping[str, Any], releases: Mapping[str, str]) -> list[Finding]:

@@ -28,7 +28,7 @@ from crm.policy.state import unpack
 from crm.policy.values import parse_score, show_score
 from crm.verbs import replication
 from crm.verbs.bans import read_bans
-from crm.verbs.status import conditions, notices, standby, updating
+from crm.verbs.status import conditions, maintenance_pages, notices, served, standby, updating
 from crm.verbs.status.missing_address import missing_address
 from crm.verbs.status.model import (
     Cause,
@@ -72,6 +72,8 @@ def of_state(
     down = [each.id for each in resources if health(each) is Health.DOWN]
     results = Results(state, about)
     found = notices.read(state, about, quorate=quorate, live=live)
+    spares = tuple(served.spares(state, about, results))
+    drills = () if about.get("restricted") else served.failed_drills(state, spares, results)
     status = ClusterStatus(
         name=state.options.cluster_name or str(about.get("cluster") or ""),
         here=str(about.get("node") or ""),
@@ -83,7 +85,8 @@ def of_state(
         version=str(xml.version(cib)),
         written=" ".join(filter(None, (cib.get("cib-last-written"), _by(cib)))),
         now=now,
-        found=(*found, *conditions.read(results, found)),
+        found=maintenance_pages.without_echoes(state, (*found, *conditions.read(results, found), *drills)),
+        spares=spares,
         acceptances=acceptances.read(cib, now),
         checks=results.checks,
         nodes=tuple(_node(state, node, about) for node in state.nodes),

@@ -43,6 +43,11 @@ def of_service(state: ClusterState, rsc: Resource) -> Finding | None:
     return _about(state, rsc.top, _bans(state))
 
 
+def obstacle(state: ClusterState, rsc: Resource, node: Node) -> tuple[str, Step] | None:
+    """Return the ban, failure or missing software that keeps a service off a node, with its remedy."""
+    return _obstacle(rsc, rsc.leaves(), node, _bans(state)) or _missing_software(state, rsc.leaves(), node)
+
+
 def _last_node(state: ClusterState) -> Iterator[Finding]:
     """Yield a warning if one node runs services, and no other online node may take them over."""
     online = [node for node in state.nodes if node.online and not node.is_guest]
@@ -76,9 +81,9 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Finding |
     for node in state.nodes:
         if node is here or node.is_remote or node.is_guest:
             continue
-        obstacle = _obstacle(rsc, leaves, node, bans) or _missing_software(state, leaves, node)
-        if obstacle is not None:
-            found.append(obstacle)
+        hindrance = _obstacle(rsc, leaves, node, bans) or _missing_software(state, leaves, node)
+        if hindrance is not None:
+            found.append(hindrance)
         elif node.online and not (node.standby or node.maintenance or node.unclean or node.shutdown):
             return None
     if not found:

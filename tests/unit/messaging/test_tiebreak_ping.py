@@ -13,8 +13,9 @@ import pytest
 
 from messaging.config import PingGroupConfig, TieBreakerConfig, TieBreakerType
 from messaging.errors import SetupError
+from messaging.links.echo import checksum
 from messaging.tiebreak import Evidence
-from messaging.tiebreak.ping import PingTieBreaker, checksum, split_target
+from messaging.tiebreak.ping import PingTieBreaker, split_target
 
 
 def config(*targets: str, interval_ms: int = 100, timeout_ms: int = 80, tko: int = 2) -> TieBreakerConfig:

@@ -1,0 +1,1 @@
+"""Bring a site up on the only node that has returned. `losses` says what that may cost, and `work` does it."""

@@ -1,0 +1,48 @@
+"""Recognises the only node that has returned, and names the command that lets it serve."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.policy.model import ClusterState
+from crm.policy.reasons.words import listed
+from crm.policy.replicas import copies, records
+from crm.policy.replicas.copies import Copies
+from crm.verbs.status.remedy import Remedy, Step
+
+COMMAND: Final = "crm cluster serve-alone"
+_WAITING: Final = (Code.NO_QUORUM, Code.NO_PROMOTABLE_STANDBY, Code.REPLICA_BEHIND)
+
+
+def absent(state: ClusterState, about: Mapping[str, Any]) -> list[str]:
+    """Return the other members if the node that answers sees none of them, else nothing."""
+    if len((about.get("view") or {}).get("members") or ()) != 1:
+        return []
+    return [node.name for node in state.nodes if node.name != about.get("node") and not node.is_remote]
+
+
+def recorded(state: ClusterState) -> list[Copies]:
+    """Return the databases and folders whose keepers wait for a person if the newest copy may be absent."""
+    return [data for data in copies.read(state) if data.agent in (*records.KEEPERS, records.FOLDERS)]
+
+
+def advised(
+    state: ClusterState, about: Mapping[str, Any], found: Sequence[Finding], *, quorate: bool
+) -> Iterator[Finding]:
+    """Yield the findings. Those for which a lone node waits get the command in their remedy."""
+    # Without its network this node would serve nobody, and the others probably run.
+    away = [] if about.get("own_network") else absent(state, about)
+    waiting = {data.clone.id for data in recorded(state) if not data.primaries} if away else set()
+    for each in found:
+        if away and each.code in _WAITING and (each.subject in waiting or not (quorate or each.subject)):
+            condition = f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
+            step = Step(
+                "one command starts all services here. It first says what they may lose", COMMAND, condition=condition
+            )
+            yield replace(each, remedy=Remedy(each.remedy, step))
+        else:
+            yield each
