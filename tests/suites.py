@@ -54,7 +54,7 @@ _ROWS = {
     "labs console databases folders hosting": "agents/conditions agents/inspections crm/conditions crm/health crm/node_steps crm/work",
     "labs console": "crm/api crm/fence_setup",
     "labs packages": "crm crm/config crm/warm",
-    "labs": "crm/alerts crm/availability crm/client crm/events crm/gateway crm/lab",
+    "labs": "crm/alerts crm/alone crm/availability crm/client crm/drill crm/events crm/gateway crm/lab",
     "simulations": "crm/simulator",
     "console": "crm/console crm/manual docs/site",
     "databases": "agents/mariadb agents/postgresql agents/preparation",

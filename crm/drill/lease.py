@@ -10,7 +10,6 @@ The drill renews the constraints while it lives. After its death they end within
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
@@ -18,11 +17,10 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from crm.cib import drills, xml
-from crm.cib.dates import show_utc
+from crm.cib.dates import parse_date, show_utc
 from crm.drill.subject import Subject, refusal
 from crm.editing import elements, move_leases
 from crm.policy.model import ClusterState
-from crm.verbs.bans import read_bans
 from crm.verbs.catching_up import at_rest
 from crm.verbs.target import edit
 
@@ -86,10 +84,8 @@ def remove(cib: _Element, service: str) -> None:
 
 def check_no_other(cib: _Element) -> None:
     """Raise VerbError while another drill holds a service. Two drills could pull tied services apart."""
-    ids: Sequence[str | None] = [each.get("id") for each in drills.constraints(cib)]
-    for each in read_bans(cib, int(time.time())):
-        if each.constraint in ids and not each.expired:
-            who = f" (by {each.owner})" if each.owner else ""
-            raise refusal(
-                f"a drill of {each.resource} is under way{who}. If it was killed, it ends by itself within {LASTS_S} s"
-            )
+    now_s = int(time.time())
+    for each, end in drills.constraints(cib).items():
+        if (parse_date(end, now_s) or 0) > now_s:
+            text = f"a drill of {each.get('rsc')} is under way. If it was killed, it ends by itself within {LASTS_S} s"
+            raise refusal(text)

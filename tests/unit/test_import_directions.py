@@ -238,6 +238,14 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.application.facts", "agents.durations", "crm.api", "crm.cib", "crm.editing"),
         *("crm.editing.review", "crm.policy", "crm.rehearsal", "crm.verbs", "crm.wizards"),
     },
+    "crm.drill": {
+        *(*CLIENT, "agents", "agents.application.facts", "crm.api", "crm.cib", "crm.conditions", "crm.editing"),
+        *("crm.policy", "crm.protect", "crm.verbs"),
+    },
+    "crm.alone": {
+        *(*CLIENT, "agents.folders.words", "agents.replicated.record", "crm.api", "crm.availability", "crm.editing"),
+        *("crm.policy", "crm.protect", "crm.verbs", "crm.wizards", "crm.work"),
+    },
     "crm.keepalived": {
         "agents",
         "agents.durations",
@@ -268,6 +276,7 @@ ALLOWED: dict[str, set[str]] = {
         "crm.node_steps",
         *("crm.keepalived", "agents.preparation.job"),
         *("crm.installation", "crm.node_checks"),
+        *("crm.alone", "crm.drill"),
         "crm.manual",
         "crm.fence_setup",
         "crm.availability",

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from crm.cib import drills
 from crm.commands.resources import Cleanup, Clear
 from crm.health.codes import Code
 from crm.health.finding import Finding
@@ -63,6 +64,8 @@ def _last_node(state: ClusterState) -> Iterator[Finding]:
 
 def _bans(state: ClusterState) -> list[Ban]:
     every = read_bans(state.cib, state.now)
+    passing = {each.get("id") for each in drills.constraints(state.cib)}
+    every = (ban for ban in every if ban.constraint not in passing)
     return [ban for ban in every if not ban.prefers and not ban.expired and ban.role not in ("Unpromoted", "Slave")]
 
 
