@@ -93,6 +93,18 @@ def test_a_container_whose_layer_is_torn_starts_again(hosts: Hosts) -> None:
     hosts.sh("n1", "crm unprotect torn; podman rm -f torn")
 
 
+def test_a_drill_of_a_container_shows_why_it_does_not_start(hosts: Hosts) -> None:
+    hosts.image("n1", "localhost/drilled")
+    hosts.sh("n1", "podman save localhost/drilled | ssh n2 podman load")
+    hosts.sh("n1", f"crm -F protect --container drilled --image localhost/drilled --ip {SUBNET}.109 --publish 8089:80")
+    spare = hosts.other(home := hosts.place("drilled-container"))
+    assert f"{home} got an answer from tcp://{SUBNET}.109:8089" in hosts.sh("n1", "crm -F drill drilled --stay 0")
+    hosts.sh(spare, "podman rmi -f localhost/drilled")
+    said = hosts.sh("n1", "crm -F drill drilled --stay 0", 1)
+    assert f"drilled has failed on {spare}" in said and "image" in said and f"is back on {home}" in said
+    hosts.sh("n1", "crm -w resource stop drilled; crm -w -F configure delete drilled-ip drilled-container")
+
+
 def test_a_container_is_taken_over_with_its_options_and_given_back(hosts: Hosts) -> None:
     hosts.image("n1", "localhost/wiki")
     hosts.sh("n1", "podman save localhost/wiki | ssh n2 podman load")
