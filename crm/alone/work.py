@@ -48,8 +48,11 @@ if TYPE_CHECKING:
 LIMIT_S: Final = 600
 """Default time for each wait. A database may have a long log to replay."""
 QUORUM_S: Final = 30
+UNBLOCKED_S: Final = 10
+"""Time for a new view after the end of a wait."""
 MAX_ADDRESSES: Final = 8
 """So many addresses of services are looked for in the network. Each takes a moment."""
+_VOTES_STAY: Final = "A quorum that this node has got stays, because services may have started."
 _PASSING: Final = frozenset(("", Condition.RECOVERING, words.Condition.CHECKING, *PROMOTABLE))
 """The conditions of a copy whose keeper has not ended its look, or that the cluster promotes by itself."""
 
@@ -78,9 +81,6 @@ def plan(target: Target, configuration: Configuration, limit_s: float = LIMIT_S)
     )
     question = f"{verb} {listed(away)} certainly off, and shall {here} serve alone, with these losses?"
     return Work(here, alone.COMMAND, steps, (question,), tuple(actions), proof=course.prove)
-
-
-_VOTES_STAY: Final = "A quorum that this node has got stays, because services may have started."
 
 
 def _has_data(found: Sequence[Loss]) -> bool:
@@ -146,17 +146,19 @@ class _Course:
 
     def end_wait(self, run: Run) -> None:
         """Do what `crm cluster quorum unblock` does. If the votes are still too few, expect only the present ones."""
-        self._look(run.target)
-        now = quorum.state(run.target)
-        if now.answer.get("wait_for_all") and not now.answer.get("seen_all"):
-            now = quorum.unblock(run.target)
-        if not now.quorate and 2 * now.present_votes < now.expected_votes + (not now.answer.get("two_node")):
-            quorum.expect_votes(run.target, now.present_votes, force=True)
 
         def lacking() -> str:
             found = self._look(run.target)[1]["quorum"]
             return "" if found["quorate"] else f"{self.here} has no quorum: {found['reason']}"
 
+        lacking()
+        now = quorum.state(run.target)
+        waits = now.answer.get("wait_for_all") and not now.answer.get("seen_all")
+        unblocks = bool(waits or (now.answer.get("network") or {}).get("cut_off"))
+        if unblocks:
+            quorum.unblock(run.target)
+        if catching_up.wait(lacking, UNBLOCKED_S * unblocks):
+            quorum.expect_votes(run.target, now.present_votes, force=True)
         if left := catching_up.wait(lacking, QUORUM_S):
             raise VerbError(NOT_SO, f"{left}. See:  crm cluster quorum")
         run.tell(f"{self.here} has quorum.")
@@ -181,7 +183,7 @@ class _Course:
         condition = self._await_keeper(loss, run)
         data = _copies(self._look(run.target)[0], loss.data)
         if data.primaries:
-            self.told.append(f"{loss.service} has lost nothing that a failover would have kept.")
+            self.told.append(f"The cluster has promoted the copy of {loss.service} on {self.here} by itself.")
             return
         is_mirror = data.agent == records.FOLDERS
         if not loss.covers(condition):
