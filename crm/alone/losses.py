@@ -24,9 +24,7 @@ from crm.verbs.status import alone
 from crm.verbs.unmet import Results
 
 _UNINFORMED: Final = frozenset((Condition.UNINFORMED.value, words.Condition.UNINFORMED.value))
-_BEHIND: Final = frozenset(
-    each.value for each in (Condition.BEHIND, Condition.DISCONNECTED, Condition.UNCONFIRMED, words.Condition.BEHIND)
-)
+_BEHIND: Final = frozenset(each.value for each in (*alone.BEHIND, words.Condition.BEHIND))
 
 
 @dataclass(frozen=True, slots=True)

@@ -126,8 +126,9 @@ def test_one_command_brings_all_up_on_the_only_node_that_has_returned(shop):
         shop.wait(lambda: len(found := shop.status()["standbys"]) == 2 and all(map(follows, found)), "behind", LIMIT_S)
         shop.sh("n1", f"crm resource switchover {name} n1")
     assert shop.sql("n1", "select count(*) from t") == "2"
-    if "data-kept-aside" in shop.problems():
-        shop.sh("n1", "crm cluster accept data-kept-aside")
+    for each in shop.status()["findings"]:
+        if each["code"] in ("data-kept-aside", "cib-kept-aside"):
+            shop.sh("n1", f"crm cluster accept {each['id']}")
 
 
 def follows(standby):

@@ -6,15 +6,19 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from agents.replicated.record import CONDITION, Condition
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.policy.model import ClusterState
 from crm.policy.reasons.words import listed
 from crm.policy.replicas import copies, records
 from crm.policy.replicas.copies import Copies
+from crm.verbs.status.of_copies import finding
 from crm.verbs.status.remedy import Remedy, Step
 
 COMMAND: Final = "crm cluster serve-alone"
+BEHIND: Final = (Condition.BEHIND, Condition.DISCONNECTED, Condition.UNCONFIRMED)
+"""The conditions of a sound copy that may lack rows of its last primary."""
 _WAITING: Final = (Code.NO_QUORUM, Code.NO_PROMOTABLE_STANDBY, Code.REPLICA_BEHIND)
 
 
@@ -37,7 +41,7 @@ def advised(
     # Without its network this node would serve nobody, and the others probably run.
     away = [] if about.get("own_network") else absent(state, about)
     waiting = {data.clone.id for data in recorded(state) if not data.primaries} if away else set()
-    for each in found:
+    for each in (*found, *(_waiting_databases(state) if away and quorate else ())):
         if away and each.code in _WAITING and (each.subject in waiting or not (quorate or each.subject)):
             condition = f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
             step = Step(
@@ -46,3 +50,13 @@ def advised(
             yield replace(each, remedy=Remedy(each.remedy, step))
         else:
             yield each
+
+
+def _waiting_databases(state: ClusterState) -> Iterator[Finding]:
+    """Yield a finding for each database whose only copy waits for an absent one. Folders have theirs."""
+    for data in recorded(state):
+        for node in data.running if data.agent in records.KEEPERS and not data.primaries else ():
+            if node.attributes.get(CONDITION.format(data.name)) in (Condition.UNINFORMED, *BEHIND):
+                reason = f"no copy may serve: {node.name} {data.on(node).text}"
+                remedy = Step("Bring the newest copy back.")
+                yield finding(data, Code.REPLICA_BEHIND, reason, remedy, condition="no-source")

@@ -39,10 +39,18 @@ class Alone(Cluster):
 
     @property
     def about(self):
-        view, served = {"members": [{"name": each} for each in self.members]}, {"n2": 86_400_000 * 400}
+        view, served = {"id": "1.1", "members": [{"name": each} for each in self.members]}, {"n2": 86_400_000 * 400}
         history = {"first_ms": 1, "deleted_ms": 0, "unnamed_ms": 0, "last_ms": served}
         quorum = {"quorate": self.quorate, "reason": "1 of 3 votes"}
-        return {"node": "n1", "dc": "n1", "view": view, "busy": False, "quorum": quorum, "served": {"db": history}}
+        return {
+            "node": "n1",
+            "dc": "n1",
+            "view": view,
+            "busy": False,
+            "quorum": quorum,
+            "served": {"db": history},
+            "releases": {"n1": "0.5.0"},
+        }
 
     def call(self, method, /, **params):
         match method:
@@ -117,7 +125,7 @@ def test_a_copy_that_is_worse_than_it_was_said_is_not_chosen(condition):
 )
 def test_a_choice_that_fails_is_taken_back(record, condition):
     report = (cluster := Alone(record, condition)).plan().perform(cluster, "crm")
-    assert cluster.orders == ["expected-votes", "restore", None] and "it does not start" in report.failures[0]
+    assert "it does not start" in report.failures[0] and cluster.orders == ["expected-votes", "restore", None]
 
 
 @pytest.mark.parametrize("quorate", [False, True])
