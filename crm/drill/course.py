@@ -11,9 +11,10 @@ spares, so that a repaired spare takes over again. A note on the node keeps the 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
@@ -107,25 +108,40 @@ class _Course:
         """For how long the service has run on a node without an answer."""
         self._lease: Lease | None = None
         self._renewal = 0.0
+        self._interrupted = False
 
     def run(self) -> Result:
-        back, interrupted = None, False
+        back = None
         try:
-            try:
+            with self._going_back_if_interrupted():
                 self._visit_spares()
-            except KeyboardInterrupt:
-                interrupted = True
-                self._tell("Interrupted. Interrupt again to leave the service where it is.")
-            if self._moves:
-                back = self._visit(self._drill.home, hurried=self._has_failed())
+            while self._moves and back is None:
+                with self._going_back_if_interrupted():
+                    back = self._visit(self._drill.home, hurried=self._has_failed())
         finally:
             with lifecycle.uninterrupted():
                 self._tidy()
-        return self._result(back, interrupted=interrupted)
+        return self._result(back, interrupted=self._interrupted)
+
+    @contextmanager
+    def _going_back_if_interrupted(self) -> Iterator[None]:
+        try:
+            yield
+        except KeyboardInterrupt:
+            if self._interrupted:
+                raise
+            self._interrupted = True
+            self._tell("Interrupted. Interrupt again to leave the service where it is.")
 
     def _visit_spares(self) -> None:
         for node in self._drill.spares:
-            self._visits[node] = self._visit(node)
+            try:
+                self._visits[node] = self._visit(node)
+            except ApiError as error:  # The node that asks may be gone. That says nothing about the spare.
+                if not self._moves:
+                    raise
+                self._visits[node] = Visit(node, Outcome.UNTRIED, error.message)
+                return
             if self._has_failed():
                 return
 
@@ -178,6 +194,8 @@ class _Course:
         self._known = set(map(_key, state.failed_ops))
         began_ms = int(time.time() * 1000)
         self._hold(lease.working(state, self._subject, node) or Lease(self._subject, node), (node, began_ms))
+        if self._subject.place(state) == node:  # An interrupted move may have sent its stop already.
+            lifecycle.idle_by(self._target, time.monotonic() + lease.RENEW_S)
         busy_at = time.monotonic()
         deadline = busy_at + lifecycle.LIMIT_S
         while self._subject.place(state := self._look(node)) != node:
@@ -313,7 +331,8 @@ class _Course:
 
     def _gaps(self, state: ClusterState) -> dict[str, float]:
         """Return the gap of each move, from the availability record. A failure's gap lasts until the way back ends."""
-        moves = self._moves[:-1] if self._has_failed() and self._moves[-1][0] == self._drill.home else self._moves
+        firsts = [next(same) for _, same in groupby(self._moves, lambda each: each[0])]
+        moves = [each for each in firsts if not (self._has_failed() and each[0] == self._drill.home)]
         names = {leaf.config_id for leaf in self._subject.leaves(state) if leaf.active_nodes}
         lengths = availability.outages_ms(self._target, names, [at_ms for _, at_ms in moves]) if moves else []
         known = ((node, each) for (node, _), each in zip(moves, lengths, strict=True) if each is not None)

@@ -68,8 +68,8 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         return lines
     from crm.health.row import Level
     from crm.verbs import migrations
-    from crm.verbs.status.headline import shown_notices, stopped_service
     from crm.verbs.status import served
+    from crm.verbs.status.headline import shown_notices, stopped_service
     from crm.verbs.status.read import of_state
     from crm.verbs.status.verdict import absent, why_absent
 

@@ -19,7 +19,7 @@ from crm.verbs.status.remedy import Remedy, Step
 COMMAND: Final = "crm cluster serve-alone"
 BEHIND: Final = (Condition.BEHIND, Condition.DISCONNECTED, Condition.UNCONFIRMED)
 """The conditions of a sound copy that may lack rows of its last primary."""
-_WAITING: Final = (Code.NO_QUORUM, Code.NO_PROMOTABLE_STANDBY, Code.REPLICA_BEHIND)
+_NO_SOURCE: Final = "no-source"
 
 
 def absent(state: ClusterState, about: Mapping[str, Any]) -> list[str]:
@@ -40,9 +40,8 @@ def advised(
     """Yield the findings. Those for which a lone node waits get the command in their remedy."""
     # Without its network this node would serve nobody, and the others probably run.
     away = [] if about.get("own_network") else absent(state, about)
-    waiting = {data.clone.id for data in recorded(state) if not data.primaries} if away else set()
     for each in (*found, *(_waiting_databases(state) if away and quorate else ())):
-        if away and each.code in _WAITING and (each.subject in waiting or not (quorate or each.subject)):
+        if away and (each.code is Code.NO_QUORUM or each.condition == _NO_SOURCE):
             condition = f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
             step = Step(
                 "one command starts all services here. It first says what they may lose", COMMAND, condition=condition
@@ -59,4 +58,4 @@ def _waiting_databases(state: ClusterState) -> Iterator[Finding]:
             if node.attributes.get(CONDITION.format(data.name)) in (Condition.UNINFORMED, *BEHIND):
                 reason = f"no copy may serve: {node.name} {data.on(node).text}"
                 remedy = Step("Bring the newest copy back.")
-                yield finding(data, Code.REPLICA_BEHIND, reason, remedy, condition="no-source")
+                yield finding(data, Code.REPLICA_BEHIND, reason, remedy, condition=_NO_SOURCE)

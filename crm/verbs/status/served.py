@@ -30,12 +30,14 @@ def spares(state: ClusterState, about: Mapping[str, Any], results: Results) -> I
     if about.get("served") is None or len(state.resources) * (len(state.nodes) - 1) > MAX_SPARES:
         return
     served, owners = Served.of_json(about["served"]), parts.owners(state.cib)
+    # Most clusters keep no service off a node, and the constraints take long to read.
+    is_open = state.options.symmetric and state.cib.find("configuration/constraints/rsc_location") is None
     skipped = {*owners, *parts.accessories(state.cib)}
     for top in (each for each in state.resources if each.id not in skipped and _has_spares(each)):
         pieces = [top, *(each for each in state.resources if owners.get(each.id) == top.id)] if owners else [top]
         names, places = {leaf.config_id for each in pieces for leaf in each.leaves()}, _places(top)
-        for node in state.nodes:
-            if node.name not in places and not node.is_guest and results.may_run(top.leaves()[0].config_id, node.name):
+        for node in (each for each in state.nodes if each.name not in places and not each.is_guest):
+            if is_open or results.may_run(top.leaves()[0].config_id, node.name):
                 at_ms, since_ms = served.last(names, node.name)
                 yield Spare(top.id, node.name, at_ms // 1000, since_ms // 1000)
 

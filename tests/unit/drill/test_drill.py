@@ -203,6 +203,20 @@ def test_an_interruption_leaves_no_constraint(times):
     assert cluster.route == ["n1", "n2", "n1"] and not drills.constraints(cluster.load())
 
 
+def test_it_goes_back_if_the_node_that_asks_gives_no_answer():
+    cluster = Cluster()
+    made = plan.plan(cluster, "shop")
+
+    def refuse():
+        cluster.on_ask = lambda: None
+        raise VerbError("timeout", "no answer")
+
+    cluster.on_ask = refuse
+    result = course.perform(made, cluster, times=AT_ONCE)
+    assert result.failures[0] == "n2 was not tried: n1: no answer." and cluster.route == ["n1", "n2", "n1"]
+    assert not cluster.findings()
+
+
 def test_the_lease_of_a_killed_drill_ends_and_its_path_finds_it():
     cluster = Cluster()
     lease.Lease(plan.plan(cluster, "shop").subject, "n2", ("n1", "n3")).write(cluster.load(), "alice on n1")
