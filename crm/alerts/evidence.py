@@ -8,18 +8,20 @@ no longer come, the incident is closed with the reason, and is not called resolv
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from crm.alerts.picture import Fate
 from crm.health.finding import Identity
 from crm.health.row import Evidence, Heading, Health
 from crm.policy.model import ClusterState, Primitive
+from crm.verbs.status import routes
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.services import health, owners, wholes
 from crm.verbs.unmet import Checked, Results
 
 _Answer = bool | str
 """Whether the repair is observed; or why it can no longer be."""
+_WATCHED: Final = (Evidence.RESOURCE, Evidence.PROBE)
 
 
 class Observer:
@@ -43,24 +45,48 @@ class Observer:
     def _answer(self, told: Identity) -> _Answer:
         if self._has_turned(told):
             return False
+        if removed := self._removed_node(told):
+            return f"{removed} is no longer a node of the cluster"
         if told.row.evidence is Evidence.CLUSTER:
             return True
-        if told.node and told.node not in self._nodes:
-            return f"{told.node} is no longer a node of the cluster"
-        if told.row.heading is Heading.LINKS and told.item and told.item not in self._nodes:
-            return f"{told.item} is no longer a node of the cluster"
         # An incident of Vigil 0.4 does not say which node had the fault.
         named = self._nodes & {told.node, told.subject, told.item}
         if not named <= self._online:
             return False
         match told.row.evidence:
+            case Evidence.NODE if told.row.heading is Heading.FENCING and not self._state.options.fencing_enabled:
+                return "fencing is switched off"
             case Evidence.NODE:
                 return (named or self._members) <= self._online and not self._has_failure(told)
             case Evidence.MEMBER:
                 return ({told.node} if told.node else self._members) <= self._heard
+            case Evidence.SPARE:
+                return self._has_spare(told)
+            case Evidence.SESSIONS:
+                return self._of_sessions(told)
             case Evidence.CHECK if told.row.check or told.subject in self._members:
                 return self._of_node_check(told)
         return self._of_resource(told)
+
+    def _removed_node(self, told: Identity) -> str:
+        row = told.row
+        if row.evidence is Evidence.CLUSTER:
+            names = [told.subject] if row.heading is Heading.NODES else []
+        else:
+            names = [told.node, told.item] if row.heading is Heading.LINKS else [told.node]
+        return next((each for each in names if each and each not in self._nodes), "")
+
+    def _has_spare(self, told: Identity) -> bool:
+        """The lack of a spare also vanishes when the last node loses its services."""
+        working = {each.name for each in self._state.nodes if not each.standby and not each.is_guest} & self._online
+        return len(working) > 1 or told.node in working
+
+    def _of_sessions(self, told: Identity) -> _Answer:
+        primitives = (each for each in self._state.all_resources if isinstance(each, Primitive))
+        if not any(each.type == routes.SESSION_AGENT for each in primitives):
+            return "the cluster no longer has sessions with routers"
+        running = routes.running(self._state, routes.SESSION_AGENT).values()
+        return any(node.name == told.subject for _, nodes in running for node in nodes)
 
     def _has_turned(self, told: Identity) -> bool:
         def fits(one: str, other: str) -> bool:
@@ -113,7 +139,9 @@ class Observer:
         leaves = [leaf for each in alike if not each.removed for leaf in each.leaves() if not leaf.removed]
         if not leaves:
             return f"{told.subject} is no longer a resource of the cluster"
-        if told.node and not self._results.may_run(leaves[0].config_id, told.node):
+        # A copy that should not run, or a slow stop, can also be repaired on a node that the resource has to avoid.
+        is_anywhere = told.row.evidence in _WATCHED and told.row.heading is not Heading.FAILOVER
+        if told.node and not is_anywhere and not self._results.may_run(leaves[0].config_id, told.node):
             return f"{told.subject} may no longer run on {told.node}"
         if told.row.evidence is Evidence.CHECK:
             return self._of_resource_check(told)
@@ -121,7 +149,15 @@ class Observer:
             return self._of_client(told)
         if any(leaf.pending_operation or leaf.maintenance or not leaf.managed for leaf in leaves):
             return False
-        return self._of_instances(told, leaves)
+        return self._of_watched(told) if told.row.evidence in _WATCHED else self._of_instances(told, leaves)
+
+    def _of_watched(self, told: Identity) -> _Answer:
+        if told.row.evidence is Evidence.RESOURCE:
+            return True
+        # An incident of Vigil 0.4 does not say on which node it was probed.
+        probed = {each.name for each in self._state.nodes if not each.maintenance} & self._online
+        is_seen = ({told.node} if told.node else self._members) <= probed and not self._has_failure(told)
+        return self._without_checks() or is_seen
 
     def _of_instances(self, told: Identity, leaves: list[Primitive]) -> _Answer:
         running = {node.name for leaf in leaves if not leaf.failed for node in leaf.active_nodes} & self._online

@@ -154,7 +154,8 @@ class Outages:
 
     def _recovery(self, incident: Incident, service: Service | None, idle: bool) -> Iterator[Incident]:
         if service is None:
-            yield incident.ended(self._timers.now_ms, f"{incident.subject} is no longer a service of the cluster.")
+            text = f"{incident.subject} is no longer a service of the cluster."
+            yield replace(incident.ended(self._timers.now_ms, text), unrepaired=True)
         elif self._is_back(service, idle):
             seen_ms = self._timers.since("gone", incident.key)
             end_ms = max((each.end_ms for each in self._gaps_of(service)), default=seen_ms)

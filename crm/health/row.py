@@ -90,6 +90,14 @@ class Evidence(Enum):
     """Its check has a new result."""
     ANSWER = auto()
     """A client gets an answer."""
+    RESOURCE = auto()
+    """The cluster watches its resource."""
+    PROBE = auto()
+    """Its resource is probed on its node in each round of checks."""
+    SPARE = auto()
+    """Its node has left the standby, or two others take services."""
+    SESSIONS = auto()
+    """Its node reports its sessions with routers."""
     INSTANCE = auto()
     """Its resource runs on its node, so the agent reports there."""
     COPY = auto()

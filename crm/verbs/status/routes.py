@@ -17,6 +17,7 @@ from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.reasons.words import listed
 from crm.verbs.status.remedy import Remedy, Step
 
+SESSION_AGENT: Final = "Routing"
 _REMEDIES: Final = {
     model.NO_SESSION: Step("Repair the session. It needs a started clone of ocf:vigil:Routing."),
     model.RECOVERING: Step("Wait. The route returns by itself."),
@@ -26,7 +27,7 @@ _REPAIR: Final = Step("Repair that. The route then returns by itself.")
 
 
 def read(state: ClusterState) -> Iterator[Finding]:
-    for name, (_, nodes) in running(state, "Routing").items():
+    for name, (_, nodes) in running(state, SESSION_AGENT).items():
         for node in nodes:
             yield from _sessions(name, node)
     for name, (rsc, nodes) in running(state, "RoutedAddress").items():

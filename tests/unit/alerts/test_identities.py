@@ -140,3 +140,11 @@ def test_a_long_transition_is_planned_only_after_an_order(ordered, seconds):
     dc.tells(replace(GOOD, idle=False), 200)
     dc.sees(STOPPED)
     assert [len(dc.tells(replace(DOWN, idle=False), each)) for each in (seconds, 1)] == [0, 1]
+
+
+def test_the_deletion_of_a_service_is_no_end_of_its_outage():
+    dc = Member()
+    dc.sees(CRASHED)
+    dc.tells(DOWN, 1)
+    assert dc.tells(Picture(), 1) == ["shop is no longer a service of the cluster."]
+    assert dc.sent[-1]["state"] == "closed"

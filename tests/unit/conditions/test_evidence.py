@@ -273,3 +273,55 @@ def test_an_accepted_absence_delays_no_other_alert():
     assert picture_of(cib, overview(cib), NOW).some_away
     acceptances.put(cib, absence.id, acceptances.FOREVER, NOW)
     assert not picture_of(cib, overview(cib), NOW).some_away
+
+
+NO_SERVICE = "property fencing-enabled=false"
+
+
+@pytest.mark.parametrize(
+    ("more", "resting", "expected"),
+    [
+        ("", "", "repaired"),
+        ("", "n1 n2", "open"),
+        ("rsc_defaults target-role=Stopped", "n2", "open"),
+        ("location never shop -inf: n1", "n2", "open"),
+    ],
+)
+def test_a_service_that_goes_down_does_not_bring_its_spare_back(more, resting, expected):
+    (told,) = faults(settled(cluster(), n2={"standby": "on"}))
+    cib = settled(cluster(SHOP + more), **{node: {"standby": "on"} for node in resting.split()})
+    assert [fate(each, cib) for each in (told.identity, told.identity.coarse)] == [expected] * 2
+
+
+@pytest.mark.parametrize("found", ["running", "missing", "unclear"])
+def test_what_a_probe_has_found_on_a_spare_ends_only_while_it_is_probed(found):
+    (told,) = (each.identity for each in faults(settled(cluster(), n2={"#spare-app": found})))
+    unwatched = [cluster(f"{SHOP}rsc_defaults {each}") for each in ("maintenance=true", "is-managed=false")]
+    unwatched.append(settled(cluster(), n2={"maintenance": "true"}))
+    assert [fate(told, each) for each in (cluster(), *unwatched)] == ["repaired", "open", "open", "open"]
+    assert fate(told, cluster(NO_SERVICE)) == "app is no longer a resource of the cluster"
+    unchecked = overview(cluster()) | {"conditions": {"n1": []}}
+    assert fate(told, cluster(), unchecked) == "the checks are switched off"
+
+
+@pytest.mark.parametrize("code", [Code.RESOURCE_BLOCKED, Code.MULTIPLE_ACTIVE, Code.SLOW_STOP])
+def test_neither_a_deletion_nor_a_maintenance_repairs_a_resource(code):
+    texts = SHOP, f"{SHOP}property maintenance-mode=true", NO_SERVICE
+    fates = [fate(Identity(code, "shop"), cluster(each)) for each in texts]
+    assert fates == ["repaired", "open", "shop is no longer a resource of the cluster"]
+
+
+def test_a_node_that_is_removed_has_not_returned():
+    fates = [fate(Identity(Code.NODE_OFFLINE, node), cluster()) for node in ("n2", "n9")]
+    assert fates == ["repaired", "n9 is no longer a node of the cluster"]
+
+
+def test_switching_fencing_off_makes_no_node_fenceable():
+    assert fate(Identity(Code.NODE_NOT_FENCEABLE, "n2"), cluster()) == "fencing is switched off"
+
+
+def test_a_session_with_a_router_is_not_repaired_by_a_stop_of_the_routing():
+    text = f"{SHOP}primitive routing ocf:vigil:Routing\nclone routings routing"
+    told = Identity(Code.ROUTER_SESSION_DOWN, "n2", "n2", "session", "192.0.2.1")
+    fates = [fate(told, each) for each in (cluster(text), settled(cluster(text), n2={"standby": "on"}), cluster())]
+    assert fates == ["repaired", "open", "the cluster no longer has sessions with routers"]
