@@ -44,9 +44,10 @@ _PAIR: Final = re.compile(r"\$?[\w.:#-]+=")
 _QUOTED_PATH: Final = re.compile(r"""(xpath:)(["'])(.+)\2""")
 """XPath with its quotes, in one word from the user's shell."""
 _PROMPT: Final = (
-    r"""(?:crm\([^()\n]*\)[\w/]*\*?[#>]|\[[^\]\n]*\][ \t]*[#$]|[\w.-]+(?:@[\w.-]+)?:[^\s#$>]*[ \t]?[#$>]|[$>])[ \t]+"""
+    r"""(?:crm\([^()\n]*\)[\w/]*\*?[#>]|\[[^\]\n]*\][ \t]*[#$]|[\w.-]+(?:@[\w.-]+)?:[^\s#$>]*[ \t]?[#$>]"""
+    r"""|root[ \t]?#|[$>])[ \t]+"""
 )
-"""Prompts of crmsh and of the usual shells: `crm(live)configure#`, `[root@n1 ~]#`, `root@n1:~#`, `n1:~ #`, `$`."""
+"""Prompts of crmsh and of the usual shells: `crm(live)configure#`, `[root@n1 ~]#`, `root@n1:~#`, `n1:~ #`, `root #`, `$`."""
 _COMMAND: Final = (
     r"(?:sudo[ \t]+)?(?:/usr/sbin/)?crm(?:[ \t]+(?:-F|-w|--force|--wait))*[ "
     r"\t]+(?:configure|config|conf|cfg)[ \t]+(?=\w)"

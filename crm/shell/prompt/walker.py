@@ -29,6 +29,8 @@ HELP: Final = ("help", "?", "h")
 LIST: Final = ("ls",)
 CONFIGURE: Final = ("configure",)
 _PROGRAM: Final = re.compile(r"(?:sudo\s+)?crm(?:\s+|\Z)")
+_INVISIBLE: Final = re.compile(r"\A[\s\u200b\ufeff]+|[\u200b\ufeff]+\Z")
+"""Web pages and editors put these characters around a line."""
 _LEVEL: Final = re.compile(r"crm\([^()]*\)([\w/]*)\*?#")
 """Pattern of the prompt of this shell, and of crmsh."""
 
@@ -56,7 +58,7 @@ class Walker:
 
     def execute(self, text: str) -> Outcome:
         """Execute one complete line, including its continuation lines."""
-        stripped = text.strip()
+        stripped = _INVISIBLE.sub("", text).strip()
         if not stripped or stripped.startswith("#"):
             return Outcome.GOOD
         try:

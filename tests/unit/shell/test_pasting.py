@@ -165,7 +165,18 @@ def walker(tmp_path):
     return Walker(Shell(cib_file=str(fresh(tmp_path / "cib.xml"))), ("configure",))
 
 
-@pytest.mark.parametrize("start", ["", "configure", "sudo crm conf", "crm -w configure", "crm(live)configure#"])
+@pytest.mark.parametrize(
+    "start",
+    [
+        "",
+        "configure",
+        "sudo crm conf",
+        "crm -w configure",
+        "crm(live)configure#",
+        "root # crm configure",
+        "\ufeffconfigure",
+    ],
+)
 def test_no_spelling_of_a_statement_commits_inside_the_level(walker, tmp_path, start):
     block = f"{start} primitive a ocf:vigil:Dummy\n{start}\n{start} rename a b"
     assert run_block(walker, block) == (Outcome.GOOD, "")
