@@ -15,15 +15,18 @@ happened. So every failure has a reason.
 
 Inside another action, an exception of `monitor` means "failed": a stop goes on, and a start keeps waiting. If `monitor`
 still raises after the author's `stop`, only `Daemon` can confirm that the service has ended. Otherwise the stop fails.
+A `monitor` that hangs before a stop is interrupted. `sys.exit(0)` in another method is a return, and proves nothing.
 """
 
 from __future__ import annotations
 
 import os
+import signal
 import sys
 import time
-from contextlib import suppress
-from typing import Final
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from typing import Final, cast
 
 from agents.sdk.agent import ACTIONS, Agent
 from agents.sdk.daemon import TERM_SHARE, living
@@ -38,6 +41,12 @@ TRACE: Final = "VIGIL_TRACE"
 LOOK_S: Final = 0.1
 SHARE: Final = 0.9
 """Part of an action's timeout that a service may take to reach its state. The rest is for reporting a failure."""
+ASK_SHARE: Final = 0.2
+"""Part of a stop's timeout in which `monitor` must answer, if the service has processes that must be ended anyway."""
+
+
+class _NoAnswer(BaseException):
+    """Interrupts a monitor. An `except Exception` of the author must not catch it."""
 
 
 def perform(kind: type[Agent], action: str) -> int:
@@ -60,7 +69,9 @@ def perform(kind: type[Agent], action: str) -> int:
         trace.begin(action)
     try:
         code, reason = _Performance(kind()).perform(action, methods.get(action, action)), ""
-    except Exception as error:
+    except (SystemExit, KeyboardInterrupt):
+        raise
+    except BaseException as error:  # The CancelledError of asyncio is no Exception.
         code, reason = error.code if isinstance(error, AgentFailure) else AgentFailure.code, reason_of(error)
         say_reason(reason)
     if trace is not None:
@@ -79,14 +90,14 @@ class _Performance:
         try:
             for each in agent.parameters():
                 each.read()
-            agent.validate()
+            _call(agent.validate)
             agent.check_programs()
         except Misconfigured as error:
             if action == "stop":
                 agent.log(f"nothing can run with these parameters: {error}", "WARNING")
                 if living(agent):  # What `validate` checks has changed since the start.
                     with suppress(Misconfigured):
-                        agent.stop()
+                        _call(agent.stop)
                 return self._finish_stop()
             raise
         except NotInstalled:
@@ -97,7 +108,7 @@ class _Performance:
                     return self._finish_stop()
                 self._refuse_leftovers()
                 raise
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             if action != "stop":
                 raise
             agent.log(f"the stop goes on although validate has failed: {reason_of(error)}", "WARNING")
@@ -113,7 +124,7 @@ class _Performance:
         if action in ("promote", "demote"):
             return self._reach(action, State.PROMOTED if action == "promote" else State.RUNNING)
         if action != "validate-all":
-            getattr(self._agent, method)()
+            _call(getattr(self._agent, method))
         return OK
 
     def _monitor(self) -> int:
@@ -127,7 +138,7 @@ class _Performance:
     def _state(self) -> State:
         """Return the answer of the author's monitor. Its `sys.exit` must not end a stop, and least of all with 0."""
         try:
-            return self._agent.monitor()
+            answer: object = self._agent.monitor()
         except SystemExit as ended:
             code = ended.code or OK
             if isinstance(code, int) and code in tuple(State):
@@ -135,6 +146,9 @@ class _Performance:
             if self._agent.ocf_action in ("monitor", "status"):
                 raise
             return State.FAILED
+        if isinstance(answer, bool) or not isinstance(answer, int):  # False is 0, which means "running".
+            raise TypeError(f"monitor has returned {answer!r}; expected a State, such as State.RUNNING")
+        return cast("State", answer)
 
     def _refuse_leftovers(self) -> None:
         """Raise AgentFailure if a service that the author's monitor calls stopped still has processes."""
@@ -143,11 +157,13 @@ class _Performance:
 
     def _stop(self) -> int:
         """Stop the service, and end the processes that the author's monitor does not see."""
-        agent, state = self._agent, self._look()[0]
+        agent = self._agent
+        is_limited = not is_shipped(agent) and living(agent)
+        state = self._look(agent.timeout_s * ASK_SHARE if is_limited else 0)[0]
         if state is State.STOPPED and not living(agent):
             return self._finish_stop()
         try:
-            agent.stop()
+            _call(agent.stop)
         except Exception as error:  # The author's stop may ask the service, which does not answer.
             silent = state is State.FAILED and self._is_oversight(error) and living(agent)
             if state is not State.STOPPED and not silent:
@@ -161,7 +177,7 @@ class _Performance:
             self._await("stop", State.STOPPED, confirmed=confirmed)
         return self._finish_stop()
 
-    def _is_oversight(self, error: Exception | None) -> bool:
+    def _is_oversight(self, error: BaseException | None) -> bool:
         """Return whether an exception is one that the author has not thought of, and so no judgement of the service."""
         return error is not None and not isinstance(error, AgentFailure) and not is_shipped(self._agent)
 
@@ -188,7 +204,7 @@ class _Performance:
         agent, before = self._agent, self._look()[0]
         if _fits(before, wanted):
             return OK
-        getattr(agent, method)()
+        _call(getattr(agent, method))
         crashed = method == "demote" and before is State.STOPPED and not agent.begun and not is_shipped(agent)
         if crashed and self._look()[0] is State.STOPPED:  # Waiting would only delay the recovery.
             say_reason("the service does not run")
@@ -207,12 +223,38 @@ class _Performance:
                 raise AgentFailure(f"{method} was carried out, and after {self._agent.timeout_s:g} s {found}")
             time.sleep(LOOK_S)
 
-    def _look(self) -> tuple[State, Exception | None]:
-        """Return the state that `monitor` finds, and its exception if it raises one."""
+    def _look(self, within_s: float = 0) -> tuple[State, BaseException | None]:
+        """Return the state that `monitor` finds, and its exception if it raises one. `within_s`: 0 is no limit."""
         try:
-            return State(self._state()), None
-        except Exception as error:
+            with _limit(within_s) if within_s else nullcontext():
+                return State(self._state()), None
+        except (SystemExit, KeyboardInterrupt):
+            raise
+        except BaseException as error:
             return State.FAILED, error
+
+
+def _call(method: Callable[[], object]) -> None:
+    """Run a method of the author. Only the state afterwards tells whether it has succeeded."""
+    try:
+        method()
+    except SystemExit as ended:
+        if ended.code:
+            raise
+
+
+@contextmanager
+def _limit(seconds: float) -> Iterator[None]:
+    def interrupt(*_: object) -> None:
+        raise _NoAnswer
+
+    before = signal.signal(signal.SIGALRM, interrupt)
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, before)
 
 
 def _fits(state: State, wanted: State) -> bool:

@@ -10,8 +10,9 @@ reuse the id while the session exists.
 
 A stop also ends the sessions that children have opened, as `su` does. A process that daemonizes leaves both its session
 and its parent, and may overwrite its environment and close its files. It keeps its limits. So the program is marked
-with a unique limit of file locks, which Linux does not enforce (getrlimit(2)). Vigil's own agents do neither, because
-their keepers start servers that must outlive them.
+with a limit of file locks, which Linux does not enforce (getrlimit(2)). The number follows from the name of the pid
+file, so it also finds a service whose file is lost. Vigil's own agents do neither, because their keepers start servers
+that must outlive them.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ import resource
 import signal
 import subprocess
 import time
+import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -65,18 +67,26 @@ class Daemon:
         if self.pid is not None:
             return State.RUNNING
         if left := self._left():
-            self._agent.log(f"the main process has ended, and {len(left)} of its processes still run", "ERROR")
+            what = "the main process has ended" if _noted(self.path)[0] else "the pid file of the service is lost"
+            self._agent.log(f"{what}, and {len(left)} of its processes still run", "ERROR")
             return State.FAILED
         return State.STOPPED
 
     def _left(self) -> list[int]:
         """Return the processes of the program's session, and those with its mark, that still run."""
         pid, began = _noted(self.path)
-        if not pid:
+        session = str(pid) if pid and _began(pid) in (None, began) else None
+        mark = self._mark()
+        if not (session or mark):
             return []
-        session = str(pid) if _began(pid) in (None, began) else None
-        mark = None if is_shipped(self._agent) else _mark(pid, began)
         return [each for each, fields in _processes() if fields[_SESSION] == session or (mark and _has(each, mark))]
+
+    def _mark(self) -> str:
+        """Return the number of this pid file; "" for Vigil's own agents. A container may have the same file name."""
+        if is_shipped(self._agent):
+            return ""
+        namespace = Path("/proc/self/ns/pid").stat().st_ino
+        return f"1{zlib.crc32(os.fsencode(f'{self.path} {namespace}'))}"
 
     def start(
         self,
@@ -98,7 +108,7 @@ class Daemon:
             log = os.open(output or os.devnull, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
         except OSError as error:
             raise Misconfigured(f"cannot write {output}: {error.strerror}") from None
-        note = self._create()
+        note, mark = self._create(), self._mark()
         try:
             process = subprocess.Popen(
                 words,
@@ -111,7 +121,7 @@ class Daemon:
                 user=user,
                 group=_group_of(user) if user else None,
                 extra_groups=[] if user else None,
-                preexec_fn=lambda: _note(note, marked=not is_shipped(self._agent)),
+                preexec_fn=lambda: _note(note, mark),
             )
         except FileNotFoundError as error:
             raise NotInstalled(f"{error.filename} does not exist") from None
@@ -211,18 +221,12 @@ def _is_note(path: Path) -> bool:
     return False
 
 
-def _note(file: int, *, marked: bool) -> None:
-    """Write this process to its pid file. This runs between fork and exec."""
-    pid, began = os.getpid(), str(_began(os.getpid()))
-    os.write(file, f"{pid} {began}\n".encode())
-    if marked:
+def _note(file: int, mark: str) -> None:
+    """Write this process to its pid file, and mark it. This runs between fork and exec."""
+    os.write(file, f"{os.getpid()} {_began(os.getpid())}\n".encode())
+    if mark:
         with suppress(OSError, ValueError, OverflowError):  # A hard limit can forbid the mark.
-            resource.setrlimit(_RLIMIT_LOCKS, (int(_mark(pid, began)), resource.getrlimit(_RLIMIT_LOCKS)[1]))
-
-
-def _mark(pid: int, began: str) -> str:
-    """Return a number that no other program gets until the next boot. A process id has seven digits at most."""
-    return f"{began}{pid:07d}"
+            resource.setrlimit(_RLIMIT_LOCKS, (int(mark), resource.getrlimit(_RLIMIT_LOCKS)[1]))
 
 
 def _has(pid: int, mark: str) -> bool:

@@ -25,7 +25,7 @@ def _is_ours(module: str) -> bool:
     return module.startswith("agents.") and not module.startswith("agents.sdk")
 
 
-def reason_of(error: Exception) -> str:
+def reason_of(error: BaseException) -> str:
     """Return the exit reason for an exception. An unexpected one gets the innermost line of the agent's own code."""
     if isinstance(error, AgentFailure):
         return str(error)

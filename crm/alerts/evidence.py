@@ -77,7 +77,7 @@ class Observer:
         return next((each for each in names if each and each not in self._nodes), "")
 
     def _has_spare(self, told: Identity) -> bool:
-        """The lack of a spare also vanishes when the last node loses its services."""
+        """Look at the nodes, because the finding also vanishes when the last one loses its services."""
         working = {each.name for each in self._state.nodes if not each.standby and not each.is_guest} & self._online
         return len(working) > 1 or told.node in working
 

@@ -47,7 +47,7 @@ _PROMPT: Final = (
     r"""(?:crm\([^()\n]*\)[\w/]*\*?[#>]|\[[^\]\n]*\][ \t]*[#$]|[\w.-]+(?:@[\w.-]+)?:[^\s#$>]*[ \t]?[#$>]"""
     r"""|root[ \t]?#|[$>])[ \t]+"""
 )
-"""Prompts of crmsh and of the usual shells: `crm(live)configure#`, `[root@n1 ~]#`, `root@n1:~#`, `n1:~ #`, `root #`, `$`."""
+"""Prompts of crmsh and of shells: `crm(live)configure#`, `[root@n1 ~]#`, `root@n1:~#`, `n1:~ #`, `root #`, `$`."""
 _COMMAND: Final = (
     r"(?:sudo[ \t]+)?(?:/usr/sbin/)?crm(?:[ \t]+(?:-F|-w|--force|--wait))*[ "
     r"\t]+(?:configure|config|conf|cfg)[ \t]+(?=\w)"

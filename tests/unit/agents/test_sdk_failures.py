@@ -85,6 +85,53 @@ def test_a_monitor_that_exits_prevents_no_stop(workshop, code):
     assert workshop.run(agent, "stop").ok and not lives(pid)
 
 
+@pytest.mark.parametrize(
+    "parts",
+    [
+        {"guard": f"{USUAL['guard']}\n        if not self.begun: raise __import__('asyncio').CancelledError"},
+        {"guard": f"{USUAL['guard']}\n        if not self.begun: __import__('signal').pause()"},
+        {"validate": "\n        if self.ocf_action == 'stop': raise SystemExit(0)"},
+        {"validate": "\n        if self.ocf_action == 'stop': raise SystemExit(6)"},
+    ],
+    ids=["cancelled", "hangs", "validate exits with 0", "validate exits with 6"],
+)
+def test_nothing_before_a_stop_prevents_it(workshop, parts):
+    agent = workshop.write("Reader", READER.format(**USUAL | parts))
+    assert workshop.run(agent, "start").ok
+    pid = (workshop.paths.rsctmp / "Reader-r.pid").read_text().split()[0]
+    assert workshop.run(agent, "stop", 15_000).ok and not lives(pid)
+
+
+def test_an_exit_with_0_is_no_proof_of_a_stop(workshop):
+    parts = {"guard": "return State.RUNNING", "stop": "raise SystemExit(0)"}
+    assert not workshop.run(workshop.write("Reader", READER.format(**USUAL | parts)), "stop", 1500).ok
+
+
+@pytest.mark.parametrize("answer", ["False", "True", "None", "'running'"])
+def test_a_monitor_that_returns_no_state_has_failed(workshop, answer):
+    result = workshop.run(workshop.write("Reader", READER.format(**USUAL | {"guard": f"return {answer}"})), "monitor")
+    assert result.rc == 1 and f"monitor has returned {answer}; expected a State" in result.exit_reason
+
+
+@pytest.mark.parametrize("language", Language)
+@pytest.mark.parametrize("lose", [Path.unlink, lambda file: file.write_text("")], ids=["deleted", "emptied"])
+def test_a_service_without_its_pid_file_has_failed_and_is_stopped(workshop, language, lose):
+    run, file = generated(workshop, language), workshop.paths.rsctmp / "it-r.pid"
+    assert run("start").ok
+    pid = file.read_text().split()[0]
+    lose(file)
+    assert [run(action).rc for action in ("monitor", "stop", "monitor")] == [1, 0, 7]
+    assert not lives(pid)
+
+
+@pytest.mark.parametrize("language", Language)
+def test_no_service_starts_without_a_pid_file(workshop, tmp_path, language):
+    run = generated(workshop, language, program=f"/usr/bin/touch {tmp_path}/started")
+    (workshop.paths.rsctmp / "it-r.pid").mkdir(parents=True)
+    assert "cannot write" in run("start").exit_reason
+    assert not (tmp_path / "started").exists()
+
+
 def test_a_start_waits_while_the_service_refuses_connections(workshop):
     guard = "if self.begun and next(REFUSES, False): raise ConnectionRefusedError"
     text = READER.format(**USUAL | {"guard": f"{USUAL['guard']}\n        {guard}"})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 from contextlib import suppress
@@ -9,6 +10,9 @@ from pathlib import Path
 
 import pytest
 from test_sdk import Workshop
+
+from agents.runner import Runner
+from agents.types import AgentId, Operation
 
 SILENT = '''
 class Silent(Agent):
@@ -77,8 +81,14 @@ def test_a_stop_ends_the_process_although_the_configuration_has_become_wrong(hun
     assert not lives(pid)
 
 
-def test_the_process_of_a_resource_with_a_similar_id_is_left_alone(hung, tmp_path):
-    run, pid = hung()
-    (tmp_path / "rsctmp" / "Silent-r.pid").rename(tmp_path / "rsctmp" / "Silent-r.2.pid")
-    assert [run("monitor"), run("stop")] == [7, 0]
-    assert lives(pid)
+def test_the_process_of_a_resource_with_a_similar_id_is_left_alone(tmp_path):
+    workshop = Workshop(tmp_path)
+    agent = AgentId.parse(workshop.write("Silent", SILENT))
+
+    def run(action, resource):
+        return asyncio.run(Runner(workshop.paths).run(Operation(agent, action, resource, {}, {}, 30_000))).rc
+
+    assert run("start", "r.2") == 0
+    pid = int((tmp_path / "rsctmp" / "Silent-r.2.pid").read_text().split()[0])
+    (tmp_path / "rsctmp" / "Silent-r.2.answers").unlink()
+    assert [run("monitor", "r"), run("stop", "r"), lives(pid), run("stop", "r.2")] == [7, 0, True, 0]
