@@ -1,6 +1,7 @@
 """The work of `crm protect` on one machine. The daemon runs each step as a process.
 
     inspect   changes nothing, and returns the facts about some units and an address
+    discover  changes nothing, and returns the state, settings, companions and cron jobs of some units
     ask       runs checks, and changes nothing
     reserve   adds the address beside running units, so that the cluster finds the whole service running
     cancel    removes that address again

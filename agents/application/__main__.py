@@ -22,6 +22,10 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
     if step == "inspect":
         found = {name: units.with_udp(units.inspect(name)) for name in order.units}
         return asdict(Machine(found, address.inspect(order.ip) if order.ip else Address()))
+    if step == "discover":
+        from agents.application.discovery import belongings  # The other steps start sooner without it.
+
+        return {name: asdict(belongings(name, order.followed)) for name in order.units}
     if step == "ask":
         return {each: _ask(each, order.ip) for each in order.checks}
     _CHANGES[step](order)

@@ -26,6 +26,8 @@ class Order:
     ip: str = ""
     checks: Sequence[str] = ()
     stop: Sequence[str] = ()
+    followed: Sequence[str] = ()
+    """For the step `discover`: the places that the cluster mirrors or mounts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +71,8 @@ class Unit:
     obstacles: Sequence[Obstacle] = ()
     udp: Sequence[tuple[str, int]] | None = None
     """Like `listens`, for UDP. None: unknown, as on a node before 0.5.0."""
+    guessed: Sequence[str] = ()
+    """Missing files that its command line seems to name."""
 
     def __post_init__(self) -> None:
         complete(self)
@@ -104,6 +108,47 @@ class Machine:
         return cls(
             {name: known(Unit, each) for name, each in answer["units"].items()}, known(Address, answer["address"])
         )
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """A folder or file that may have state, and does not follow (`agents.application.state`)."""
+
+    path: str
+    why: str
+    firm: bool = False
+    """Whether it is meant for state."""
+    written: bool = False
+    """Whether a firm place has data, or another one has changed while the unit ran."""
+    digest: str = ""
+    """It stands for the names and sizes of the files in a place that is not firm. "": it has none."""
+    writable: bool = False
+    """Whether it belongs to the application's user, and has none of its code."""
+    has_code: bool = False
+    stores: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Belongings:
+    """What an application has on one machine, beside its unit."""
+
+    places: Sequence[Place] = ()
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """Marks by path, as `agents.conditions.comparing` takes them."""
+    test: str = ""
+    with_host_name: Sequence[str] = ()
+    companions: Sequence[str] = ()
+    cron_jobs: Sequence[str] = ()
+    """The files that have them."""
+    ports: Sequence[str] = ()
+    """Such as `TCP 80`."""
+    installed: bool = False
+    running: bool = False
+
+    @classmethod
+    def of(cls, answer: Mapping[str, Any]) -> Belongings:
+        found: Belongings = known(cls, {**answer, "places": [known(Place, each) for each in answer["places"]]})
+        return found
 
 
 def known(kind: Any, values: Mapping[str, Any]) -> Any:

@@ -34,6 +34,8 @@ _SCRIPT: Final = re.compile(rf"[\w./+-]+({'|'.join(map(re.escape, SCRIPTS))})")
 _INTERPRETER: Final = re.compile(r"(python|node|nodejs|java|ruby|perl|php|dotnet|sh|bash|env)[\d.]*")
 _FIRST_WORD: Final = re.compile(r"(?:\S*/env )?(?:\S*/)?(?:php|python|ruby|perl)[\d.]* ([\w./][\w./+-]*)(?: |$)")
 """These interpreters take their first argument as a file, also without an ending, as in `php artisan`."""
+_INLINE: Final = re.compile(r"-[a-z]{0,3}c|-m|-e|--eval|--command")
+"""After these options, an interpreter gets code or a module."""
 _EXECUTED: Final = ("ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop")
 _MADE_AT_START: Final = ("StateDirectory", "RuntimeDirectory", "CacheDirectory", "LogsDirectory")
 
@@ -57,12 +59,21 @@ def is_enabled(unit: Properties) -> bool:
     return unit.get("UnitFileState", "").startswith("enabled")
 
 
+def is_interpreter(program: str) -> bool:
+    return _INTERPRETER.fullmatch(Path(program).name) is not None
+
+
 def inspect(name: str) -> Unit:
+    return with_family(name)[0]
+
+
+def with_family(name: str) -> tuple[Unit, list[Properties]]:
+    """Inspect a unit. Also return its properties and those of its parts, if it is loaded."""
     if not has_systemd():
-        return Unit(name, obstacles=[Obstacle(Unmet.SOFTWARE_MISSING, "systemd does not run on it")])
+        return Unit(name, obstacles=[Obstacle(Unmet.SOFTWARE_MISSING, "systemd does not run on it")]), []
     unit = show(name)
     if (state := unit.get("LoadState")) != "loaded":
-        return Unit(name, running=is_running(unit), obstacles=[_not_loaded(name, state)])
+        return Unit(name, running=is_running(unit), obstacles=[_not_loaded(name, state)]), []
     triggers = {each: show(each) for each in unit.get("TriggeredBy", "").split()}
     drop_ins = [each for each in unit.get("DropInPaths", "").split() if Path(each).name not in (*DROP_INS, WANTS)]
     start_s, stop_s = limits_s(unit)
@@ -71,7 +82,9 @@ def inspect(name: str) -> Unit:
     settled = unit.get("ActiveState") == "active" and not unit.get("Job")
     of_parts = [found for each in parts for found in _missing(each, shown[each])]
     family = [shown[each] for each in (name, *parts)]
-    return Unit(
+    guessed = [path for each in family for path, is_sure in _scripts(each) if not is_sure]
+    needed = (path for each in family for path in (*_needed_files(each), *_settings(each)))
+    inspected = Unit(
         name=unit["Id"],
         obstacles=tuple(dict.fromkeys((*obstacles(name, unit), *of_parts))),
         running=is_running(unit) or is_idle(name, shown),
@@ -81,8 +94,8 @@ def inspect(name: str) -> Unit:
         triggers=sorted(name for name, each in triggers.items() if is_running(each) or is_enabled(each)),
         wanted_by=_wanted_by(unit),
         definition=" ".join(map(_digest, (unit.get("FragmentPath", ""), *drop_ins))),
-        files={path: _digest(path) for each in family for path in (*_needed_files(each), *_settings(each))},
-        programs=[program for each in family for program, _, _ in _commands(each, *_EXECUTED)],
+        files={path: _digest(path) for path in (*needed, *guessed)},
+        programs=[program for each in family for program, _, _ in commands(each, *_EXECUTED)],
         optional=[path for each in family for path in _environment_files(each, optional="yes")],
         folders=_folders(unit),
         listens=sorted({place for each in family for place in _listens(each)}),
@@ -92,7 +105,9 @@ def inspect(name: str) -> Unit:
         dead_parts=unit_parts.dead(name, shown) if settled else (),
         enabled_parts=[each for each in parts if "multi-user.target" in unit_parts.named(shown[each], "WantedBy")],
         overridden=overridden(name, unit) if unit.get("NeedDaemonReload") != "yes" else (),
+        guessed=[path for path in guessed if not Path(path).exists()],
     )
+    return inspected, family
 
 
 def limits_s(unit: Properties) -> tuple[int, int]:
@@ -102,12 +117,12 @@ def limits_s(unit: Properties) -> tuple[int, int]:
     of the start is likewise renewed for each command.
     """
 
-    def limit(name: str, *commands: str) -> int:
+    def limit(name: str, *keys: str) -> int:
         text = unit.get(name) or unit.get("TimeoutUSec", "90s")
         seconds = sum(
             float(number) * _SECONDS.get(word, ENDLESS_S) for number, word in re.findall(r"([\d.]+)([a-z]+)", text)
         )
-        return math.ceil(seconds) * (1 + len(_commands(unit, *commands))) or ENDLESS_S
+        return math.ceil(seconds) * (1 + len(commands(unit, *keys))) or ENDLESS_S
 
     return limit("TimeoutStartUSec", "ExecStartPre", "ExecStartPost"), limit(
         "TimeoutStopUSec", "ExecStop", "ExecStopPost"
@@ -162,7 +177,7 @@ def _missing_accounts(name: str, unit: Properties) -> Iterator[Obstacle]:
 
 
 def _missing_paths(name: str, unit: Properties) -> Iterator[Obstacle]:
-    for program, _, optional in _commands(unit, *_EXECUTED):
+    for program, _, optional in commands(unit, *_EXECUTED):
         if optional == "yes" or shutil.which(program, path=unit.get("ExecSearchPath") or None):
             continue
         if Path(program).exists():
@@ -175,7 +190,7 @@ def _missing_paths(name: str, unit: Properties) -> Iterator[Obstacle]:
     if folder.startswith("/") and not Path(folder).is_dir() and not folder.endswith(made):
         yield missing(name, "folder", folder)
     yield from (missing(name, "file", path) for path in _needed_files(unit) if not Path(path).exists())
-    for path in (each for each in _scripts(unit) if _is_closed_to(unit, each)):
+    for path in (each for each, is_sure in _scripts(unit) if is_sure and _is_closed_to(unit, each)):
         cause = f"{name} needs the file {path}, which its user {unit['User']} cannot read"
         yield Obstacle(Unmet.PATH_UNUSABLE, cause, "to see the rights", f"namei -l {path}", path)
 
@@ -196,29 +211,43 @@ def _is_closed_to(unit: Properties, path: str) -> bool:
     return False
 
 
-def _commands(unit: Properties, *names: str) -> list[tuple[str, str, str]]:
+def commands(unit: Properties, *names: str) -> list[tuple[str, str, str]]:
     return [found for name in names for found in _COMMAND.findall(unit.get(name, ""))]
 
 
 def _needed_files(unit: Properties) -> Iterator[str]:
     """Yield the environment files, and the script that an interpreter runs."""
     yield from _environment_files(unit, optional="no")
-    yield from _scripts(unit)
+    yield from (path for path, is_sure in _scripts(unit) if is_sure)
 
 
 def _environment_files(unit: Properties, *, optional: str) -> list[str]:
     return re.findall(rf"^(/[^*?\n]*) \(ignore_errors={optional}\)$", unit.get("EnvironmentFiles", ""), re.MULTILINE)
 
 
-def _scripts(unit: Properties) -> Iterator[str]:
-    folder = unit.get("WorkingDirectory", "/")
-    for program, line, _ in _commands(unit, "ExecStart"):
+def _scripts(unit: Properties) -> Iterator[tuple[str, bool]]:
+    """Yield the script that an interpreter runs, and whether that is more than a guess.
+
+    systemctl shows a command line without its quotes. So a word may be a part of a path, or of a line for a shell.
+    """
+    folder = unit.get("WorkingDirectory", "").lstrip("!") or "/"
+    for program, line, _ in commands(unit, "ExecStart"):
         words = line.split()[1:]
         first = _FIRST_WORD.match(line)
         script = first[1] if first else next(filter(_SCRIPT.fullmatch, words), "")
-        is_file = script and not {"-c", "-m", "-e"} & set(words[: words.index(script)])
-        if is_file and _INTERPRETER.fullmatch(Path(program).name) and Path(folder, script).is_absolute():
-            yield str(Path(folder, script))
+        if not (script and is_interpreter(program) and Path(folder, script).is_absolute()):
+            continue
+        before, after = words[: (place := words.index(script))], words[place + 1 :]
+        if any(_INLINE.fullmatch(each) for each in before):
+            continue
+        spans = ((begin, end) for begin in range(place + 1) for end in range(place + 1, len(words) + 1))
+        joined = (os.path.join(folder, " ".join(words[begin:end])) for begin, end in spans)
+        if whole := next(filter(os.path.isfile, (os.path.join(folder, script), *joined)), ""):
+            yield os.path.normpath(whole), True
+            continue
+        may_continue = not script.endswith(SCRIPTS) and any(re.match(r"[^-/].*[/.]", each) for each in after)
+        is_plain = script[0] == "/" or all(each[0] == "-" or is_interpreter(each) for each in before)
+        yield str(Path(folder, script)), is_plain and not may_continue
 
 
 def _settings(unit: Properties) -> list[str]:

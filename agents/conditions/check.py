@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import os
+import stat
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from enum import StrEnum
-from pathlib import Path
 from typing import Any, Final
 
 from agents.conditions.obstacle import Obstacle, Unmet
 
 _CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
+MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
 SCRIPTS: Final = (".py", ".sh", ".js", ".mjs", ".jar", ".rb", ".pl", ".php", ".dll")
 """The endings of files that an interpreter runs."""
+SETTINGS: Final = (".conf", ".cfg", ".cnf", ".ini", ".toml", ".yml", ".yaml", ".env", ".properties")
 
 
 class Topic(StrEnum):
@@ -64,6 +67,14 @@ class Result:
     """The `stamp` of each path on which the result depends. The check is repeated when one changes."""
     answered: Sequence[str] = ()
     """The URLs at which a client is served."""
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """The marks of `agents.conditions.settings`, by path."""
+    settings_since_s: int | None = None
+    """The time of this node's first look at them. 0: it could not note that. None: it does not compare settings."""
+    written: Sequence[str] = ()
+    """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there."""
+    contents: Mapping[str, str] = field(default_factory=dict)
+    """For each place that may only have code: the digests of its present and its recent files, with blanks between."""
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Result:
@@ -78,17 +89,25 @@ def lacks_network(result: Result) -> bool:
     return any(each.code is Unmet.NO_NETWORK for each in result.obstacles)
 
 
+def is_in(path: str, places: Iterable[str]) -> bool:
+    """Return whether a path is in one of some places, by its name or through a link."""
+    tops = tuple(f"{each.rstrip('/')}/" for each in places)
+    return bool(tops) and (f"{path}/".startswith(tops) or f"{os.path.realpath(path)}/".startswith(tops))
+
+
 def stamp(path: str) -> str:
     """Return a text that changes with the existence and rights of a path, and with the content of a setting or script.
 
     The content of other paths does not count, because data change all the time.
     """
     try:
-        found = Path(path).stat()
+        found = os.lstat(path)
+        if is_link := stat.S_ISLNK(found.st_mode):
+            found = os.stat(path)
     except (OSError, ValueError):
         return ""
-    is_setting = path.startswith(_CONFIGURATION) or path.endswith((".toml", ".conf", "/resolved.json", *SCRIPTS))
-    return f"{found.st_dev} {found.st_mode} {found.st_uid} {Path(path).is_symlink()} {found.st_ctime_ns * is_setting}"
+    is_setting = path.startswith(_CONFIGURATION) or path.endswith((*SETTINGS, "/resolved.json", *SCRIPTS))
+    return f"{found.st_dev} {found.st_mode} {found.st_uid} {is_link} {found.st_ctime_ns * is_setting}"
 
 
 def stamps(*paths: object) -> dict[str, str]:

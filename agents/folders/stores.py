@@ -135,9 +135,9 @@ def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep)
     return sorted(found)[:MAX_STORES]
 
 
-def open_files() -> Iterator[tuple[str, str]]:
+def open_files(pids: Iterable[str] | None = None) -> Iterator[tuple[str, str]]:
     """Yield each link in /proc that leads to an open or a writably mapped file, and the path in its process's view."""
-    for pid in filter(str.isdecimal, os.listdir("/proc")):
+    for pid in filter(str.isdecimal, os.listdir("/proc")) if pids is None else pids:
         with suppress(OSError):
             links = [f"/proc/{pid}/fd/{each}" for each in os.listdir(f"/proc/{pid}/fd")]
             for line in Path(f"/proc/{pid}/maps").read_bytes().splitlines():

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import replace
 from importlib import import_module
-from pathlib import PurePath
 from typing import Final
 
-from agents.conditions.check import Check, Result, Topic, stamps
+from agents.conditions.check import MADE_AT_START, Check, Result, Topic, is_in, stamps
 from agents.conditions.obstacle import Unmet
 from agents.conditions.serving import serve
 
@@ -22,7 +20,6 @@ _MODULES: Final = {
     Topic.DATABASE: "databases",
 }
 """Each has a function with the name of the topic."""
-_MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
 
 
 def inspect(check: Check) -> Result:
@@ -42,8 +39,8 @@ def inspect(check: Check) -> Result:
 
 def _comes_later(check: Check, path: str) -> bool:
     """Return whether a path appears only when the service moves here."""
-    places = () if check.given.get("active") else (*_MADE_AT_START, *check.given.get("provided", ()))
-    return any(PurePath(name).is_relative_to(each) for each in places for name in (path, os.path.realpath(path)))
+    places = () if check.given.get("active") else (*MADE_AT_START, *check.given.get("provided", ()))
+    return is_in(path, places)
 
 
 if __name__ == "__main__":

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+import os
 import shutil
-from collections.abc import Iterator
-from functools import cache
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cache, partial
 from typing import Final
 
 from agents.application import address as addresses
 from agents.application import sockets, units
-from agents.application.facts import Unit
-from agents.conditions.check import Check, Result, stamps
+from agents.application.application import Application
+from agents.application.facts import Place, Unit
+from agents.application.state import State
+from agents.conditions import trial
+from agents.conditions.check import MADE_AT_START, Check, Result, is_in, stamps
+from agents.conditions.comparing import ABSENT
+from agents.conditions.notes import Notes
 from agents.conditions.obstacle import Obstacle, Unmet
 from agents.preparation.machine import has_systemd
 
@@ -27,18 +35,78 @@ def _listeners() -> list[sockets.Listener]:
 def unit(check: Check) -> Result:
     if not has_systemd():  # The agent's probe reports that.
         return Result()
-    found = units.inspect(check.given["unit"])
+    found, family = units.with_family(check.given["unit"])
     watched = (f"{_UNIT_FILES}/{each}" for each in (found.name, f"{found.name}.d", "multi-user.target.wants"))
     parts = {"the list of its parts": " ".join(sorted(found.parts)) or "none"} if found.wrapper else {}
     optional = {path: "it" if digest else "none" for path, digest in found.files.items() if path in found.optional}
-    return Result(
-        (*found.obstacles, *_arrangements(check, found), *_of_parts(check, found), *_taken_ports(check, found)),
+    more = _of_application(check, found, family) if family else Result()
+    own = (*_arrangements(check, found), *_of_parts(check, found), *_taken_ports(check, found))
+    return replace(
+        more,
+        obstacles=(*found.obstacles, *own, *more.obstacles),
         shared=parts | optional,
         files={path: digest for path, digest in found.files.items() if digest or path not in optional},
         listens=found.listens if found.running else (),
         folders=found.folders,
-        stamps=stamps(*_OF_ALL_UNITS, *watched, *found.files, *found.programs, *found.folders),
+        stamps={**more.stamps, **stamps(*_OF_ALL_UNITS, *watched, *found.files, *found.programs, *found.folders)},
     )
+
+
+def _of_application(check: Check, found: Unit, family: Sequence[units.Properties]) -> Result:
+    """Return what the settings and the state of a unit add to its result."""
+    provided, notes = check.given["provided"], Notes.of(check)
+    followed = [*check.given["mirrored"], *(each for each in provided if each != "/")]
+    is_opaque = "/" in provided  # An unknown agent may bring any folder, but hardly one in /etc.
+    application = Application(
+        found, family, notes, lambda path: is_in(path, followed) or (is_opaque and not is_in(path, ["/etc"]))
+    )
+    later = (*MADE_AT_START, *provided, *application.made(), *application.package.state)
+    comes_later = None if found.running else partial(is_in, places=later)
+    result = trial.judged(check, notes, application.settings, application.test, comes_later)
+    if check.given["cloned"]:  # Each copy has its own state.
+        return result
+    state = State(application, followed)
+    places = state.places()
+    named = (
+        Obstacle(
+            Unmet.HOST_IN_PATH,
+            f"{path} has the name of its host, so {found.name} will not find these data on another node",
+            "give the application a name that is the same on all nodes",
+            path=path,
+        )
+        for path in state.with_host_name()
+    )
+    return replace(
+        result,
+        obstacles=(*result.obstacles, *named),
+        written=_written(notes, application, places),
+        contents=_contents(notes, places, check.given.get("round_s", 0)),
+    )
+
+
+def _written(notes: Notes, application: Application, places: Sequence[Place]) -> list[str]:
+    """Return the places in which the unit has written here. Its state stays behind when it moves away."""
+    # A package makes files on each node. They only count where the application has run.
+    new = {each.path for each in places if each.written and application.unit.running}
+    empty = {each.path for each in places if each.firm and not each.written}
+    known = {each.path for each in places}
+    old = (each for each in notes.get("written", ()) if each not in empty and not application.follows(each))
+    # Only an open file may have given a place away. A stopped unit has none.
+    kept = (each for each in old if each in known or (os.path.exists(each) and not application.unit.running))
+    notes.put("written", found := sorted({*new, *kept}))
+    return found
+
+
+def _contents(notes: Notes, places: Sequence[Place], round_s: int) -> dict[str, str]:
+    """Return the digests of the places that are not firm. An old one stays until each node has looked again."""
+    now_s, before, recent = int(time.time()), notes.get("contents", {}), {}
+    for place in (each for each in places if not each.firm):
+        digest = place.digest or ABSENT
+        old, since_s = before.get(place.path, (digest, 0))
+        is_settled = old == digest or (since_s and not 0 <= now_s - since_s < round_s)
+        recent[place.path] = (digest, 0) if is_settled else (old, since_s or now_s)
+    notes.put("contents", recent)
+    return {each.path: f"{each.digest or ABSENT} {recent[each.path][0]}" for each in places if not each.firm}
 
 
 def _arrangements(check: Check, found: Unit) -> Iterator[Obstacle]:

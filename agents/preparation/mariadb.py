@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Mapping
+import shlex
+import shutil
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
 from agents.conditions.obstacle import Unmet
+from agents.conditions.settings import Settings
+from agents.conditions.trial import Test
 from agents.mariadb.copying import size_of_copy
 from agents.mariadb.folder import is_used
 from agents.mariadb.options import INCLUDED_FOLDERS, PACKAGES, Options
@@ -51,6 +57,30 @@ def lasting(parameters: Mapping[str, str]) -> Result:
         folders=[str((folder / options.binary_log).parent)],
         stamps=stamps(ENABLED_UNITS, parameters.get("config"), *files, *map(options.program, PACKAGES)),
     )
+
+
+@contextmanager
+def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]]:
+    """Yield the option files, and the server's test of them.
+
+    With `--help --verbose` the server reads all options, and ends. It would lock the files of a running server, so it
+    gets an empty folder. That lacks the table of plugins, whose options would then be unknown.
+    """
+    config, user = parameters.get("config", ""), parameters.get("user", "mysql")
+    options = Options(config, parameters.get("bindir", ""))
+    found = Settings(lambda path: Path(path).name in ("zz-vigil.cnf", "debian.cnf", "debian-start"))
+    found.add([config] if config else ["/etc/my.cnf", "/etc/mysql/my.cnf"])
+    libraries: set[bytes] = set()
+    with suppress(OSError), Account(user).acting():
+        table = Path(parameters.get("datadir") or options.datadir, "mysql/plugin.MAD")
+        libraries = set(re.findall(rb"[a-z][a-z0-9_]*\.so", table.read_bytes()))
+    plugins = [f"--plugin-load-add={each.decode()}" for each in sorted(libraries)]
+    words = [options.program("mariadbd"), *options.files, *plugins, "--help", "--verbose"]
+    with tempfile.TemporaryDirectory(prefix="vigil-test.") as folder:
+        shutil.chown(folder, user)
+        shown = shlex.join((*words, "--datadir=/tmp")) + " >/dev/null"
+        apart = (f"--datadir={folder}", f"--aria-log-dir-path={folder}", "--skip-log-bin", "--skip-log-error")
+        yield found, Test([*words, *apart], user, shown=shown)
 
 
 def describe_keys(options: Options, server: Server) -> str:

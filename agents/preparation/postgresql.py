@@ -8,6 +8,7 @@ import re
 import shutil
 import zlib
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from typing import Any
 from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
 from agents.conditions.obstacle import Unmet
+from agents.conditions.settings import Settings
 from agents.postgresql import layouts
 from agents.postgresql.agent import OLDEST_VERSION
 from agents.postgresql.control import LIMITS
@@ -89,10 +91,7 @@ def inspect(job: Job) -> Found:
 
 def lasting(parameters: Mapping[str, str]) -> Result:
     """Inspect a server that the cluster runs with these parameters. Its keeper looks after version and limits."""
-    os.environ.update(
-        {f"OCF_RESKEY_{name}": parameters.get(name, "") for name in ("pgdata", "config", "bindir", "user")}
-    )
-    given = Parameters()
+    given = _given(parameters)
     folder, config, account = given.pgdata, given.config_path, Account(given.user)
     programs = [str(given.programs_dir / name) for name in ("postgres", "pg_rewind", "pg_basebackup", "pg_controldata")]
     found = [condition.missing("PostgreSQL", "program", each) for each in programs if not shutil.which(each)]
@@ -112,6 +111,20 @@ def lasting(parameters: Mapping[str, str]) -> Result:
         folders=list(map(str, (folder / "pg_wal", *folder.glob("pg_tblspc/*")))),
         stamps=stamps(ENABLED_UNITS, *programs, *watched),
     )
+
+
+@contextmanager
+def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings | None, None]]:
+    """Yield the settings, once this node has a copy. `lasting` has the server's test, and compares pg_hba.conf."""
+    config = _given(parameters).config_path
+    found = Settings(lambda path: Path(path).name in ("pg_hba.conf", "postgresql.auto.conf"))
+    yield found.add(map(str, (config, config.with_name("pg_ident.conf")))) if config.exists() else None, None
+
+
+def _given(parameters: Mapping[str, str]) -> Parameters:
+    names = ("pgdata", "config", "bindir", "user")
+    os.environ.update({f"OCF_RESKEY_{name}": parameters.get(name, "") for name in names})
+    return Parameters()
 
 
 def _started_at_boot(folder: Path, debian: Path) -> Iterator[condition.Obstacle]:

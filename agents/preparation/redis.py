@@ -11,12 +11,15 @@ import shlex
 import shutil
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
 from agents.conditions.obstacle import Cause, Unmet
+from agents.conditions.settings import Settings
+from agents.conditions.trial import Test
 from agents.preparation import redis_log
 from agents.preparation.job import Found, Job, Obstacle
 from agents.preparation.machine import ENABLED_UNITS, Server, need, reach, run, started_at_boot
@@ -158,6 +161,18 @@ def lasting(parameters: Mapping[str, str]) -> Result:
         folders=[own["dir"]] if own.get("dir", "").startswith("/") else (),
         stamps=stamps(ENABLED_UNITS, file, _theirs(), *map(shutil.which, programs)),
     )
+
+
+@contextmanager
+def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]]:
+    """Yield the settings and their test.
+
+    Redis has no option for a test. But it ends at the first wrong line, and names it. So it gets a wrong last line.
+    """
+    file = parameters.get("config") or str(_theirs())
+    words = (parameters.get("bin", "redis-server"), file, "--end-of-test", "1")
+    test = Test(words, parameters.get("user", _product()), passed=">>> 'end-of-test")
+    yield Settings(lambda path: path == str(_ours())).add([file]), test
 
 
 def repair_log() -> str:

@@ -28,6 +28,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.editor import Editor
+from crm.cib.options import SETTINGS_TEST
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
 
@@ -163,7 +164,11 @@ def judge(editor: Editor, before: Permissions, user: str) -> list[ReportItem]:
         permissions = after if any(e in inserted for e in (element, *element.iterancestors())) else before
         if permissions is after and _only_holds(element, permissions):
             continue
-        if permissions.of(element) is not Access.WRITE:
+        # Root runs this command. The right to stop a resource by its meta-attributes must not be enough for that.
+        is_command = element.tag == "nvpair" and element.get("name") == SETTINGS_TEST
+        resources = editor.document.find("configuration/resources") if is_command else None
+        is_beyond = resources is not None and after.of(resources) is not Access.WRITE
+        if is_beyond or permissions.of(element) is not Access.WRITE:
             items.append(_denied(element, "changed" if permissions is before else "added", user))
     for element, parent in editor.removed:
         if not any(e in inserted for e in (parent, *parent.iterancestors())) and element not in inserted:

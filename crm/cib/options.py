@@ -29,6 +29,8 @@ from crm.cib.values import (
     one_of,
 )
 
+SETTINGS_TEST: Final = "settings-test"
+
 
 @dataclass(frozen=True, slots=True)
 class Option:
@@ -324,6 +326,7 @@ RESOURCE_META: Final = _table(
         "stop it is fenced early.",
     ),
     Option("client-check", BOOLEAN, "true", "Whether other nodes keep asking the service at its address."),
+    Option(SETTINGS_TEST, TEXT, "", "A command that tests the settings of a unit or a database on each node, as root."),
     Option("accepted-conditions", TEXT, "", "Codes of unmet conditions that are no finding, such as `nodes-differ`."),
     Option(
         "failure-expiry",

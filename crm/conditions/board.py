@@ -7,13 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict
-from typing import Any
+from typing import Any, Final
 
 from agents.conditions.check import Result
+from agents.conditions.comparing import ABSENT, LISTED
 from crm.conditions.rounds import INSPECTED, Key, Rounds
 
 Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
+_OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents")
 
 
 def rows_of(rounds: Rounds, now_ms: int) -> list[Row]:
@@ -27,6 +29,11 @@ def rows_of(rounds: Rounds, now_ms: int) -> list[Row]:
             **({"occasion": entry.occasion} if kind in INSPECTED else {}),
             "obstacles": list(map(asdict, entry.result.obstacles)),
             **{name: getattr(entry.result, name) for name in ("shared", "files", "listens", "answered")},
+            **{
+                name: getattr(entry.result, name)
+                for name in _OF_APPLICATIONS
+                if entry.result.settings_since_s is not None
+            },
         }
         for (kind, subject), entry in rounds.entries.items()
     ]
@@ -54,13 +61,28 @@ class Board:
 
     def described(self, now_ms: int) -> dict[str, list[Row]]:
         """Return the rows for clients. Numbers replace the digests, from which one could guess a password."""
-        numbers = {"": ""}
+        numbers = {each: each for each in (ABSENT, LISTED, "0")}
+
+        def numbered(digests: Mapping[str, str]) -> dict[str, str]:
+            return {
+                path: " ".join(numbers.setdefault(each, str(len(numbers))) for each in text.split())
+                for path, text in digests.items()
+            }
 
         def shown(row: Row, since_s: int) -> Row:
-            files = {path: numbers.setdefault(digest, str(len(numbers))) for path, digest in row["files"].items()}
-            return {**row, "age_s": row["age_s"] + since_s, "files": files}
+            hidden = {name: numbered(row[name]) for name in ("files", "contents") if name in row}
+            if "settings" in row:
+                hidden["settings"] = numbered(self._unequal(row))
+            return {**row, "age_s": row["age_s"] + since_s, **hidden}
 
         return {
             name: [shown(each, (now_ms - self._posted_ms[name]) // 1000) for each in rows.values()]
             for name, rows in sorted(self._rows.items())
         }
+
+    def _unequal(self, row: Row) -> dict[str, str]:
+        """Return the settings of a row without those that are equal everywhere. They would fill each status."""
+        alike = (rows.get((row["kind"], row["subject"]), {}) for rows in self._rows.values())
+        others = [each["settings"] for each in alike if "settings" in each and each["settings"] != row["settings"]]
+        marks = row["settings"].items() if others else ()
+        return {path: mark for path, mark in marks if mark == LISTED or any(each.get(path) != mark for each in others)}

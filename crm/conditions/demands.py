@@ -20,6 +20,7 @@ from agents.known import Kind, Row
 from agents.systemd import unit_name
 from agents.vrrp.settings import scoped
 from crm.cib import claims
+from crm.cib.options import SETTINGS_TEST
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.values import parse_score
@@ -70,6 +71,7 @@ class _Site:
         parts = [part for each in self.services.values() for part in each]
         claimed = (each for part in parts for each in part.claims)
         self._provided = sorted({form.format(each.value) for each in claimed for form in _PROVIDED.get(each.kind, ())})
+        self._mirrored = sorted({each for part in parts for each in part.claimed(Kind.MIRRORED_FOLDER)})
         self._beside: dict[str, set[str]] = {name: set() for name in self.services}
         top_of = {part.id: part.top for part in parts} | {name: name for name in self.services}
         for each in document.iterfind("configuration/constraints/rsc_colocation"):
@@ -113,12 +115,14 @@ class _Site:
         given: dict[str, object]
         if part.unit:
             given = {"unit": part.unit, "cloned": part.is_cloned, "timeouts_s": self._timeouts_s(part)}
-            return Check(Topic.UNIT, part.id, given | {"provided": self._provided_for(part)})
+            places = {"provided": self._provided_for(part), "mirrored": self._mirrored}
+            return Check(Topic.UNIT, part.id, given | places | self._test(part))
         if not part.is_original:
             return None
         given = {"parameters": {name: value for name, value in part.parameters.items() if name != "password"}}
         if part.row in _DATABASES:
             by_name = part.is_cloned and part.row.replication is known.Replication.MEASURED
+            given |= self._test(part)
             # A single server may have its programs and settings on a disk that moves.
             check = Check(Topic.DATABASE, part.id, given | {"wizard": part.row.wizard, "by_name": by_name})
             return check if part.is_cloned else None
@@ -133,6 +137,13 @@ class _Site:
                 exclude = shlex.split(part.parameters.get("exclude", ""))
                 return Check(Topic.FOLDERS, part.id, {"paths": part.claimed(Kind.MIRRORED_FOLDER), "exclude": exclude})
         return None
+
+    def _test(self, part: _Part) -> dict[str, str]:
+        """Return the user's test. That of a group runs once, with the last of its units."""
+        units = [each for each in self.services[part.top] if each.unit]
+        following = units[units.index(part) + 1 :] if part.unit else []
+        test, *later = (self._settings.meta(each.element, SETTINGS_TEST).text for each in (part, *following))
+        return {"test": test} if test and test not in later else {}
 
     def _timeouts_s(self, part: _Part) -> dict[str, int]:
         """Return the timeouts that `crm protect` has derived from a unit. In other resources, a person chose them."""

@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from lxml import etree
 
-from agents.conditions import holders, room, routes
+from agents.conditions import holders, notes, room, routes
 from agents.conditions.check import Check, Result, Topic, stamps
 from agents.environment import base_environment
 from agents.paths import AgentPaths
@@ -129,6 +129,9 @@ class ConditionChecks:
         self._basis, self._has_news, round_ms = basis, True, spares.interval_ms(document)
         text = b"<cib>%b</cib>" % b"".join(map(etree.tostring, document.iterfind("configuration")))
         checks = await in_own_thread(lambda: demands.checks_of(xml.parse(text), self._me)) if round_ms else []
+        if round_ms:
+            tidy = partial(notes.keep, node.settings.state_dir / notes.FOLDER, tuple(checks))
+            self._tasks.start(in_loose_thread(tidy))
         own = {"run_dir": str(node.settings.run_dir)}
         checks.append(Check(Topic.ROOM, "", {"written": [str(node.settings.state_dir), *own.values()], "mounts": []}))
         checks.append(Check(Topic.NODE, "", own))
@@ -171,7 +174,8 @@ class ConditionChecks:
         elsewhere = self._node.conditions.results(check.key, places & peers)
         listens = [place for each in elsewhere for place in each.listens]
         now = {"active": self._me in places, "peers": sorted(peers), "listens": listens}
-        return {**asdict(check), "given": {**check.given, **now}}
+        own = {"notes": str(self._node.settings.state_dir / notes.FOLDER), "round_s": self._rounds.round_ms // 1000}
+        return {**asdict(check), "given": {**check.given, **now, **own}}
 
     async def _results(self, module: str, orders: Sequence[object]) -> dict[tuple[str, ...], Result]:
         command, environment = (sys.executable, "-P", "-m", module), base_environment(self._node.executing.runner.paths)

@@ -54,6 +54,7 @@ class Code(StrEnum):
     DATA_KEPT_ASIDE = "data-kept-aside"
     FOLDER_EMPTIED = "folder-emptied"
     FILES_NOT_COPIED = "files-not-copied"
+    STATE_LEFT_BEHIND = "state-left-behind"
     STORE_IN_MIRROR = "store-in-mirror"
     RELOAD_FAILED = "reload-failed"
     WAL_UNARCHIVED = "wal-unarchived"
@@ -199,6 +200,7 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.DATA_KEPT_ASIDE: _of_keeper(Impact.OTHER),
     Code.FOLDER_EMPTIED: _data(Evidence.COPY),
     Code.FILES_NOT_COPIED: _data(Evidence.COPY, After.DISK),
+    Code.STATE_LEFT_BEHIND: _data(Evidence.CHECK, incidental=True),
     Code.STORE_IN_MIRROR: _data(Evidence.SERVICE, incidental=True),
     Code.RELOAD_FAILED: _of_keeper(Impact.FAILOVER, heading=Heading.CONFIGURATION),
     Code.WAL_UNARCHIVED: _of_keeper(Impact.DATA, after=After.DISK),

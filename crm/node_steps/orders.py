@@ -47,13 +47,21 @@ def address(given: str) -> str:
 
 
 def of_application(call: Call) -> Values:
+    order = _with_units(lists(call, "units", "stop", "checks", beside=("ip",)))
+    return {**order, "ip": address(given) if (given := call.text("ip")) else ""}
+
+
+def of_discovery(call: Call) -> Values:
+    return _with_units(lists(call, "units", "followed"))
+
+
+def _with_units(order: Values) -> Values:
     from agents.application.facts import UNIT_NAME
 
-    order = lists(call, "units", "stop", "checks", beside=("ip",))
     for name in order["units"]:
         if not UNIT_NAME.fullmatch(name):
             raise ApiError(errors.BAD_REQUEST, f"units has {name!r}; expected a name such as shop.service")
-    return {**order, "ip": address(given) if (given := call.text("ip")) else ""}
+    return order
 
 
 def of_guest(call: Call) -> Values:

@@ -52,6 +52,7 @@ class Step(NamedTuple):
 
 
 APPLICATION: Final = Program("agents.application", "application.step", orders.of_application)
+DISCOVERY: Final = Program("agents.application", "application.discovery", orders.of_discovery)
 GUEST: Final = Program("agents.guests", "guest.step", orders.of_guest, orders.guest_job)
 FOLDERS: Final = Program("agents.folders.survey", "folders.inspect", orders.of_folders)
 LEDGER: Final = Program("agents.folders.resting", "folders.examine", orders.of_ledger, orders.ledger_job)
@@ -62,6 +63,7 @@ FILES: Final = Program("agents.folders.kept_step", "files.step")
 _FENCING_LOOKS: Final = tuple(Step(FENCING, name, LOOK_S) for name in ("look", "disk", "arbiter"))
 METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
     "application.inspect": (Step(APPLICATION, "inspect", LOOK_S), Step(APPLICATION, "ask", LOOK_S)),
+    "application.discover": (Step(DISCOVERY, "discover", LOOK_S),),
     "application.prepare": (
         Step(APPLICATION, "reserve", HOUR_S, "added the address {ip} on {node}"),
         Step(APPLICATION, "cancel", HOUR_S, "removed the address {ip} from {node}"),

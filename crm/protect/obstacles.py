@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+import shlex
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from agents.conditions import comparing
@@ -78,4 +79,10 @@ def differences(found: Survey, units: Sequence[str]) -> Iterator[str]:
         if len({each.definition for each in installed.values()}) > 1:
             yield f"{unit} differs between {nodes}. Compare on each node:  systemctl cat {unit}"
         for path, _ in comparing.differences({node: each.files for node, each in installed.items()}):
-            yield f"{path} differs between {nodes}:  crm cluster diff {path}"
+            yield difference(path, installed)
+        for path in sorted({path for each in installed.values() for path in each.guessed}):
+            yield f"{unit} seems to run {path}, which is missing. Check its command:  systemctl cat {unit}"
+
+
+def difference(path: str, nodes: Iterable[str]) -> str:
+    return f"{path} differs between {' and '.join(nodes)}:  crm cluster diff {shlex.quote(path)}"

@@ -31,7 +31,7 @@ from crm.editing.review.dependencies import Dependencies
 from crm.editing.review.self_starting import units_of
 from crm.policy import inject
 from crm.policy.digests import DigestStore
-from crm.protect import databases, needs, nodes, obstacles, proof, resources
+from crm.protect import databases, needs, nodes, obstacles, proof, resources, testing
 from crm.protect.folders import taking as folders
 from crm.protect.nodes import Survey
 from crm.protect.resources import Design
@@ -168,7 +168,7 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
         work = Work(existing.name, shlex.join(("crm", "protect", existing.name)))
         if wish.folders.words:
             work = folders.plan(target, configuration, existing, wish.folders)
-        return needs.added_to(work, configuration, wish.needs)
+        return testing.added_to(needs.added_to(work, configuration, wish.needs), configuration, wish.test)
     members = [node.name for node in state.nodes if not node.is_remote]
     wish = replace(wish, nodes=tuple(spelled(name, members) for name in wish.nodes))
     first = nodes.survey(target, state, wish.units, wish.ip)
@@ -224,13 +224,14 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
         settled=SETTLED,
         warnings=tuple(databases.hints(takeover.new_units, ip)),
     )
+    work = testing.added_to(work, configuration, wish.test)
     return takeover.files.warning_in(work) if takeover.files else work
 
 
 def _only_ties(cib: _Element, wish: Wish) -> Service | None:
-    """Return the resource that a wish names, if it is about nothing but folders and needs."""
-    if not (wish.folders.words or wish.needs.words) or wish != Wish(
-        wish.units[:1], folders=wish.folders, needs=wish.needs
+    """Return the resource that a wish names, if it is about nothing but folders, needs and the test."""
+    if not (wish.folders.words or wish.needs.words or wish.test is not None) or wish != Wish(
+        wish.units[:1], folders=wish.folders, needs=wish.needs, test=wish.test
     ):
         return None
     return next((each for each in services(cib) if wish.units[0] in map(unit_name, (each.name, *each.members))), None)

@@ -6,7 +6,7 @@ import ipaddress
 import re
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from agents.application.facts import UNIT_NAME
 from agents.health_check import url_of
@@ -51,6 +51,8 @@ class Wish:
     nodes: tuple[str, ...] = ()
     folders: FolderWish = field(default_factory=FolderWish)
     needs: NeedsWish = field(default_factory=NeedsWish)
+    test: str | None = None
+    """The user's test of the settings. "": none."""
 
     @classmethod
     def of(
@@ -62,6 +64,7 @@ class Wish:
         nodes: Sequence[str] = (),
         folders: FolderWish | None = None,
         needs: NeedsWish | None = None,
+        test: str | None = None,
     ) -> Wish:
         """Return the wish for what a user has typed. Raise WizardError with all mistakes."""
         problems = [text for each in units or [""] if (text := _mistake(each))]
@@ -77,18 +80,21 @@ class Wish:
                 problems.append(str(error))
         if name and not ID.accepts(name):
             problems.append(f"the name is {name!r}; expected {ID.expected}")
+        if test and not test.isprintable():
+            problems.append("the test has a control character; expected a command in one line")
         if problems:
             raise WizardError("nothing was changed", problems)
         asked = None if checks is None else tuple(dict.fromkeys(checks))
         names = tuple(dict.fromkeys(map(unit_name, units)))
-        return cls(names, ip, asked, name, tuple(dict.fromkeys(nodes)), folders or FolderWish(), needs or NeedsWish())
+        made = cls(names, ip, asked, name, tuple(dict.fromkeys(nodes)), folders or FolderWish(), needs or NeedsWish())
+        return replace(made, test=test and test.strip())
 
     @property
     def line(self) -> str:
         """The command as people type it."""
         options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
         words = [word for option, values in options.items() for value in values if value for word in (option, value)]
-        words += [*self.folders.words, *self.needs.words]
+        words += [*self.folders.words, *self.needs.words, *(() if self.test is None else ("--test", self.test))]
         return shlex.join(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
 
 

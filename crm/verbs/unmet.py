@@ -6,6 +6,7 @@ resource. Facts that must be equal are compared here, among the results that cou
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -24,9 +25,10 @@ if TYPE_CHECKING:
 _PREVENT_A_START: Final = frozenset(
     (
         *(Unmet.PATH_MISSING, Unmet.PATH_UNUSABLE, Unmet.SOFTWARE_MISSING, Unmet.ACCOUNT_MISSING),
-        *(Unmet.UNIT_UNUSABLE, Unmet.HOST_UNFIT, Unmet.PORT_TAKEN, Unmet.NO_NETWORK),
+        *(Unmet.UNIT_UNUSABLE, Unmet.HOST_UNFIT, Unmet.PORT_TAKEN, Unmet.NO_NETWORK, Unmet.TEST_FAILED),
     )
 )
+_OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,11 +100,12 @@ class Results:
         alike: dict[tuple[str, str], list[Checked]] = {}
         for check in (each for each in self.checks if each.state in ("met", "unmet")):
             alike.setdefault((check.kind, check.subject), []).append(check)
-        for checks in alike.values():
+        told: dict[tuple[str, str, str, str], str] = {}
+        for checks in (alike[key] for key in sorted(alike)):
             if any(self._obstacles(checks)):  # Only then are the constraints worth reading.
                 counted = list(filter(self._is_relied_on, checks))
                 for check, each in self._obstacles(counted):
-                    if self._counts(check, each):
+                    if self._counts(check, each) and not self._is_repeated(check, each, told):
                         spare = bool(check.subject) and not self._runs(check.subject, check.node)
                         yield Found(
                             check,
@@ -110,6 +113,13 @@ class Results:
                             spare and each.code in _PREVENT_A_START,
                             each.code in self._accepted(check.subject),
                         )
+
+    def _is_repeated(self, check: Checked, obstacle: Obstacle, told: dict[tuple[str, str, str, str], str]) -> bool:
+        """Return whether another unit of the same service has reported this file. `told` remembers that."""
+        if obstacle.code not in _OF_THE_SERVICE or not obstacle.path:
+            return False
+        key = self._instances[check.subject][0].outermost.id, obstacle.code, obstacle.node, obstacle.path
+        return told.setdefault(key, check.subject) != check.subject
 
     def _obstacles(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, Obstacle]]:
         files = {each.node: self._results[each].files for each in checks}
@@ -120,16 +130,27 @@ class Results:
                 yield check, each.on(check.node)
         if len(checks) > 1:
             oldest = replace(max(checks, key=lambda each: each.age_s), node="")
-            for name, values in comparing.differences({each.node: self._results[each].shared for each in checks}):
-                yield (
-                    oldest,
-                    Obstacle(Unmet.NODES_DIFFER, f"{name} differs: {values}", "make it equal on all nodes", item=name),
-                )
-            for path, _ in comparing.differences(files):
-                cause = f"{path} differs between the nodes"
-                # Settings may differ on purpose. With another script, a failover starts another release.
-                code = Unmet.NODES_DIFFER if path.endswith(SCRIPTS) else Unmet.FILES_DIFFER
-                yield oldest, Obstacle(code, cause, "to compare", f"crm cluster diff {path}", path)
+            yield from ((oldest, each) for each in _differences({each.node: self._results[each] for each in checks}))
+        yield from self._left_behind(checks)
+
+    def _left_behind(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, Obstacle]]:
+        """Yield the state that does not follow. It has no node, because it is the same fault after a move."""
+        results = {each: self._results[each] for each in checks}
+        for path in sorted({path for each in results.values() for path in each.written}):
+            writers = [each for each, result in results.items() if path in result.written]
+            contents = [
+                each.contents.get(path, comparing.ABSENT)
+                for each in results.values()
+                if each.settings_since_s is not None
+            ]
+            if all(path in results[each].contents for each in writers) and not comparing.have_other_files(contents):
+                continue
+            name, nodes = writers[0].subject, [each.node for each in writers]
+            # After a move, only a person knows whose files count.
+            source = ("--source", nodes[0]) if len(nodes) == 1 and self._runs(name, nodes[0]) else ()
+            command = shlex.join(("crm", "protect", self._instances[name][0].outermost.id, "--folder", path, *source))
+            cause = f"it has state in {path} on {' and '.join(nodes)}, which does not follow it to another node"
+            yield replace(writers[0], node=""), Obstacle(Unmet.STATE_STAYS, cause, "to let it follow", command, path)
 
     def _accepted(self, name: str) -> list[str]:
         return names_in(self._instances[name][0].meta.get("accepted-conditions", "")) if name else []
@@ -143,7 +164,7 @@ class Results:
             return self._runs(name, obstacle.about) and not any(map(lacks_network, own))
         if obstacle.code is Unmet.PORT_TAKEN:
             return not self._runs(name, check.node)
-        if obstacle.code is Unmet.NOT_SHARED:
+        if obstacle.code in (Unmet.NOT_SHARED, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):
             return sum(self.may_run(name, node.name) for node in self._state.nodes) > 1
         return not obstacle.about or self.may_run(name, obstacle.about)
 
@@ -193,6 +214,33 @@ class Results:
             if isinstance(rsc, Primitive) and not rsc.removed:
                 found.setdefault(rsc.config_id, []).append(rsc)
         return found
+
+
+def _differences(results: Mapping[str, Result]) -> Iterator[Obstacle]:
+    """Yield what differs between some nodes, each thing once."""
+    told = set()
+    for name, values in comparing.differences({node: each.shared for node, each in results.items()}):
+        told.add(name)
+        yield Obstacle(Unmet.NODES_DIFFER, f"{name} differs: {values}", "make it equal on all nodes", item=name)
+    files = {node: each.files for node, each in results.items()}
+    told.update(path for node in files for path in comparing.absent_files(files, node))
+    # Members of 0.4.0 tell only the files that a unit names, and not since when they differ.
+    found = {path: (list[str](), False) for path, _ in comparing.differences(files)}
+    scripts = {path for path in found if path.endswith(SCRIPTS)}  # With another one, a failover starts another release.
+    able = {node: each for node, each in results.items() if each.settings_since_s is not None}
+    marks, since_s = (
+        {node: each.settings for node, each in able.items()},
+        [each.settings_since_s or 0 for each in able.values()],
+    )
+    found |= {
+        path: (lacking, is_new)
+        for path, lacking, is_new in comparing.setting_differences(marks, since_s)
+        if path not in told
+    }
+    for path, (lacking, is_new) in found.items():
+        cause = f"{path} differs between the nodes" + (f": it is missing on {' and '.join(lacking)}" if lacking else "")
+        code = Unmet.NODES_DIFFER if is_new or path in scripts else Unmet.FILES_DIFFER
+        yield Obstacle(code, cause, "to compare", f"crm cluster diff {shlex.quote(path)}", path)
 
 
 def _checked(node: str, row: Mapping[str, Any]) -> Checked:

@@ -11,6 +11,7 @@ from crm.work import driver
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+    from crm.editing.configuration import Configuration
     from crm.verbs.target import Target
 
 Tell = Callable[[str], object]
@@ -53,6 +54,14 @@ class Action:
 
 
 @dataclass(frozen=True, slots=True)
+class Offer:
+    """A command that does more than the typed one. `line` has no secrets. `plan` makes its work."""
+
+    line: str
+    plan: Callable[[Target, Configuration], Work] = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Work:
     """`name`: what it is about. `line`: its command, which also goes on after an interruption."""
 
@@ -75,6 +84,10 @@ class Work:
     """The command for the time after the commit, if `line` cannot be repeated then."""
     doubt: str = ""
     """A question about the warnings, for a person at a terminal. A script goes on."""
+    facts: tuple[str, ...] = ()
+    """What the plan has found out, as sentences."""
+    offer: Offer | None = None
+    """A person at a terminal can take it instead. A script goes on."""
 
     @property
     def only_edits(self) -> bool:

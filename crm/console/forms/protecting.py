@@ -9,7 +9,7 @@ from crm.console.forms import needs
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.editing.configuration import Configuration
-from crm.protect import taking
+from crm.protect import proposal
 from crm.protect.folders.wish import FolderWish
 from crm.protect.guests import giving
 from crm.protect.guests.resources import guests
@@ -37,8 +37,9 @@ def protect(source: Source) -> Form:
                 nodes.split(),
                 files,
                 needs.wish(changes),
+                changes.get("test", "").strip() or None,
             )
-            return taking.plan(source.target, configuration, wish)
+            return proposal.plan(source.target, configuration, wish, accepted=changes.get("proposal") == "yes")
         except ApiError as error:
             raise ValueError(error.message) from None
 
@@ -64,6 +65,13 @@ def protect(source: Source) -> Form:
             help="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
             hint="such as /srv/shop /etc/shop",
         ),
+        Field(
+            "proposal",
+            "Add what is found",
+            help="The folders and units that belong to the application. The plan shows them before anything changes",
+            control=Control.CHOICE,
+            choices={"": "only propose them", "yes": "protect them, too"},
+        ),
         *needed[:1],
     )
     more = (
@@ -73,6 +81,7 @@ def protect(source: Source) -> Form:
         Field("exclude", "Leave out", help="Patterns of files that are not copied", hint="such as *.tmp cache"),
         Field("reload-on", "Reload on", help="Files whose change reloads the service"),
         Field("reload-with", "Reload with", hint="default: systemd reloads it"),
+        Field("test", "Test of settings", help="Each node runs it when they change", hint="such as shop --check"),
         Field("no-folders", "No longer copy", help="Each node keeps the files that it has"),
         *needed[1:],
     )

@@ -65,6 +65,12 @@ _RestartWith = Annotated[
 _Beside = Annotated[
     _Words, typer.Option("--beside", metavar="SERVICE", help="Need it, and run on its primary's node. Repeatable.")
 ]
+_AsProposed = Annotated[
+    bool, typer.Option("--as-proposed", help="Also protect the folders and units that the command finds.")
+]
+_Test = Annotated[
+    str | None, typer.Option("--test", metavar="COMMAND", help="Each node tests changed settings with it. '': none.")
+]
 _NoNeeds = Annotated[_Words, typer.Option("--no-needs", metavar="SERVICE", help="No longer need it. Repeatable.")]
 
 
@@ -95,12 +101,14 @@ def protect(
     restart_with: _RestartWith = None,
     beside: _Beside = None,
     no_needs: _NoNeeds = None,
+    as_proposed: _AsProposed = False,
+    test: _Test = None,
 ) -> None:
     """Keep systemd units, a virtual machine or a container running.
 
-    Checks every node, takes running units over without a restart, and asks the address from another node. Repeat it to
-    check or change the service. crm unprotect gives it back. With only options for folders and needs, UNIT can be any
-    resource.
+    Checks every node, proposes the folders and units that belong to it, takes running units over without a restart, and
+    asks the address from another node. Repeat it to check or change the service. crm unprotect gives it back. With only
+    options for folders, needs and --test, UNIT can be any resource.
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
@@ -119,6 +127,7 @@ def protect(
     _refuse(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
         ((checks or no_check or name) and not units, "--check, --no-check and --name are only for units"),
+        ((as_proposed or test is not None) and not units, "--as-proposed and --test are only for units"),
         ((image or options) and not container, "--image, --publish, --volume and --env need --container"),
         (live is not None and not vm, "--live and --no-live need --vm"),
         (ip and vm, "a virtual machine sets its own address; expected no --ip"),
@@ -126,11 +135,11 @@ def protect(
     needed = NeedsWish(*(tuple(each or ()) for each in (needs, restart_with, beside, no_needs)))
     address, places, agent = ip[0] if ip else "", tuple(nodes or ()), MACHINE if vm else CONTAINER
     wish = (
-        Wish.of(units, address, () if no_check else checks or None, name, places, files, needed)
+        Wish.of(units, address, () if no_check else checks or None, name, places, files, needed, test)
         if units
         else GuestWish(agent, vm or container, places, live, address, image, options, needed)
     )
-    _fulfil(context, wish, as_json=as_json)
+    _fulfil(context, wish, as_json=as_json, accepted=as_proposed)
 
 
 def _refuse(*mistakes: tuple[object, str]) -> None:
@@ -144,12 +153,16 @@ def _pairs(**options: _Words) -> tuple[tuple[str, str], ...]:
     return tuple((option, value) for option, values in options.items() for value in values or ())
 
 
-def _fulfil(context: typer.Context, wish: Wish | GuestWish, *, as_json: bool) -> None:
-    from crm.protect import taking
+def _fulfil(context: typer.Context, wish: Wish | GuestWish, *, as_json: bool, accepted: bool) -> None:
+    from crm.protect import proposal
     from crm.protect.guests import taking as guests
     from crm.protect.wish import Wish
     from crm.shell.working import Dialog, carry_out
 
-    plan = partial(taking.plan, wish=wish) if isinstance(wish, Wish) else partial(guests.plan, wish=wish)
+    plan = (
+        partial(proposal.plan, wish=wish, accepted=accepted)
+        if isinstance(wish, Wish)
+        else partial(guests.plan, wish=wish)
+    )
     work = carry_out(Dialog(shell := shell_of(context), "Still unprotected:"), plan, as_json=as_json)
     (shell.warn if as_json else shell.say)(f"To prove the failover by doing it:  crm drill {work.name}")

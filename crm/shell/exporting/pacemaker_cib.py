@@ -37,7 +37,10 @@ VALUES: Final = {("no-quorum-policy", "fence"): "suicide", ("fencing-action", "p
 LEAST: Final = {"cluster-ipc-limit": 1, "fencing-max-attempts": 1, "migration-threshold": 0}
 """Smallest values that Pacemaker takes."""
 META_ONLY_HERE: Final = frozenset(
-    ("accepted-conditions", "await-needs", "client-check", "failure-expiry", "leave-unfit-node", "messages", "probes")
+    (
+        *("accepted-conditions", "await-needs", "client-check", "failure-expiry", "leave-unfit-node", "messages"),
+        *("probes", "settings-test"),
+    )
 )
 """Options of resources and alerts that Pacemaker does not have."""
 _REQUIRES: Final = (

@@ -8,11 +8,12 @@ from typing import Final
 
 from agents.conditions.check import Topic
 from agents.conditions.obstacle import Obstacle, Unmet
+from crm.commands.findings import Accept
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Heading, Level
 from crm.policy.reasons.words import listed
-from crm.verbs.status.remedy import Step
+from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.status.steps import CHECK_FENCING, LOG
 from crm.verbs.unmet import Checked, Found, Results
 
@@ -85,11 +86,16 @@ def _of_resource(found: Found) -> Finding:
         code, head = Code.SPARE_UNABLE, f"{node} cannot take over {name}"
     elif obstacle.code is Unmet.NOT_COPIED:
         code = Code.FILES_NOT_COPIED
+    elif obstacle.code in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):
+        code = Code.STATE_LEFT_BEHIND
     elif obstacle.code in (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER):
         code = Code.NODES_DIFFER
     level = Level.NOTICE if obstacle.code is Unmet.FILES_DIFFER else Level.WARNING
     text = _aged(f"{head}: {obstacle.cause}", found.check, obstacle.code)
-    return Finding(code, level, name, text, _remedy(obstacle), **_identity(obstacle))
+    finding = Finding(code, level, name, text, _remedy(obstacle), **_identity(obstacle))
+    if obstacle.path and obstacle.code in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NODES_DIFFER):
+        return replace(finding, remedy=Remedy(finding.remedy, Step("If it is meant to be so", Accept(finding.id))))
+    return finding
 
 
 def _of_disk(results: Results, alike: Sequence[Found]) -> Finding:
