@@ -27,6 +27,7 @@ def test_mosquitto_keeps_its_messages_in_a_move_and_a_power_cut() -> None:
     applications = [APPLICATIONS["mosquitto"]]
     with nodes.installed(applications) as hosts:
         driver = Driver(hosts, applications)
+        driver.check_proposals()
         driver.protect()
         driver.move()
         driver.cut_power(0)
@@ -44,9 +45,11 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
     with nodes.installed(applications) as hosts:
         driver = Driver(hosts, applications)
         try:
+            driver.check_proposals()
             driver.protect()
             driver.move()
             driver.check_cron_jobs()
+            driver.check_quiet()
             for after_s in WRITING_S:
                 driver.cut_power(after_s)
             driver.upgrade()

@@ -63,7 +63,10 @@ ALLOWED: dict[str, set[str]] = {
     "agents.routing.model": set(),
     "agents.routing": {"agents", "agents.routing.model", "crm.api"},
     "agents.application.facts": set(),
-    "agents.application": {"agents", "agents.application.facts", "agents.preparation", "agents.preparation.job"},
+    "agents.application": {
+        *("agents", "agents.application.facts", "agents.folders"),
+        *("agents.preparation", "agents.preparation.job"),
+    },
     "agents.preparation.job": set(),
     "agents.preparation": {
         "agents.mariadb",

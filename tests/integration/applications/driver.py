@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fnmatch
 import json
+import re
 import sys
 import threading
 import time
@@ -28,6 +29,7 @@ from applications.page import Loss, When
 from applications.table import Application
 from crm.lab.layout import LabError
 
+_ALARMS = ("state-left-behind", "nodes-differ", "spare-unable", "condition-unmet")
 LEAST_WRITES = 2
 """An application serves if it has acknowledged so many new writes."""
 
@@ -67,6 +69,30 @@ class Driver:
         self._steps = 0
         self._stores: set[str] = set()
         self.report: list[str] = []
+
+    def check_proposals(self) -> None:
+        """The first unit alone has to lead to the units and folders of the page."""
+        for each in self._applications:
+            said = self._hosts.crm(self._active, "protect", each.service, "--preview", "--json").stdout
+            line = json.loads(said)["proposal"] or f"crm protect {each.service}"
+            assert line.partition(" --")[0].replace(".service", "").split()[2:] == each.units, line
+            assert sorted(re.findall(r"--folder (\S+)", line)) == sorted(each.folders), line
+
+    def check_quiet(self) -> None:
+        """Rotate the logs. Afterwards, new checks must find nothing about state or settings."""
+        for node in self._hosts.lab.nodes:
+            self._hosts.sh(node, "logrotate --force /etc/logrotate.conf", None)
+        began = time.time()
+        self._hosts.sh(self._active, "crm configure property spare-check-interval=20s")
+
+        def problem() -> str:
+            limit_s, status = time.time() - began - 5, self._status()
+            old = [each for each in status["checks"] if each["kind"] in ("unit", "database") and each["age_s"] > limit_s]
+            found = [each["cause"] for each in status["findings"] if each["code"] in _ALARMS and each["severity"] != "notice"]
+            return f"{old} {found}" if old or found else ""
+
+        self._await(problem)
+        self._hosts.sh(self._active, "crm configure property spare-check-interval=5min")
 
     def protect(self) -> None:
         for each in self._applications:
