@@ -83,7 +83,9 @@ class State:
         # A host is often called after its application.
         if word.search(f"{self._application.unit.name} {self._application.package.name} data db mail www files"):
             return []
-        for path in (each for each in self._open if self._is_data(each) and not re.search("/(tmp|new|cur)/", each)):
+        for path in (
+            each for each in self._open if self._is_data(each) and not re.search("/(tmp|new|cur)/[^/]*$", each)
+        ):
             if (match := word.search(path)) and not self._is_scratch(path):
                 found.add(path[: match.end()] + path[match.end() :].partition("/")[0])
         return sorted(found)[:MAX_PLACES]

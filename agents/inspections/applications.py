@@ -79,22 +79,24 @@ def _of_application(check: Check, found: Unit, family: Sequence[units.Properties
     return replace(
         result,
         obstacles=(*result.obstacles, *named),
-        written=_written(notes, application, places),
+        written=_written(notes, places, [*followed, *provided], is_running=found.running),
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
 
 
-def _written(notes: Notes, application: Application, places: Sequence[Place]) -> list[str]:
+def _written(notes: Notes, places: Sequence[Place], followed: Sequence[str], *, is_running: bool) -> list[str]:
     """Return the places in which the unit has written here. Its state stays behind when it moves away."""
+    seen, found = {each.path: each for each in places}, {}
+    for path, is_firm in notes.get("written", {}).items():
+        if place := seen.get(path):
+            found |= {path: is_firm} if place.written or not place.firm else {}
+        # A file that was open has given this place away. It counts until some of it follows.
+        elif is_firm and os.path.exists(path) and not any(is_in(path, [one]) or is_in(one, [path]) for one in followed):
+            found[path] = is_firm
     # A package makes files on each node. They only count where the application has run.
-    new = {each.path for each in places if each.written and application.unit.running}
-    empty = {each.path for each in places if each.firm and not each.written}
-    known = {each.path for each in places}
-    old = (each for each in notes.get("written", ()) if each not in empty and not application.follows(each))
-    # Only an open file may have given a place away. A stopped unit has none.
-    kept = (each for each in old if each in known or (os.path.exists(each) and not application.unit.running))
-    notes.put("written", found := sorted({*new, *kept}))
-    return found
+    found |= {each.path: each.firm for each in places if each.written and is_running}
+    notes.put("written", found)
+    return sorted(found)
 
 
 def _contents(notes: Notes, places: Sequence[Place], round_s: int) -> dict[str, str]:

@@ -87,8 +87,12 @@ class Driver:
 
         def problem() -> str:
             limit_s, status = time.time() - began - 5, self._status()
-            old = [each for each in status["checks"] if each["kind"] in ("unit", "database") and each["age_s"] > limit_s]
-            found = [each["cause"] for each in status["findings"] if each["code"] in _ALARMS and each["severity"] != "notice"]
+            old = [
+                each for each in status["checks"] if each["kind"] in ("unit", "database") and each["age_s"] > limit_s
+            ]
+            found = [
+                each["cause"] for each in status["findings"] if each["code"] in _ALARMS and each["severity"] != "notice"
+            ]
             return f"{old} {found}" if old or found else ""
 
         self._await(problem)

@@ -101,6 +101,11 @@ def test_reading_changes_nothing() -> None:
     assert xml.to_bytes(document) == before
 
 
+_WITH_TEST = Operation(
+    Kind.CREATE,
+    xml='<meta_attributes id="bm"><nvpair id="t" name="settings-test" value="true"/></meta_attributes>',
+    xpath="//primitive[@id='b']",
+)
 _MOSTLY = [_READ_ALL, ("write", 'reference="am"'), ("deny", 'reference="am2"')]
 
 
@@ -117,6 +122,10 @@ _MOSTLY = [_READ_ALL, ("write", 'reference="am"'), ("deny", 'reference="am2"')]
         (_MOSTLY, Operation(Kind.MODIFY, xml='<primitive id="b" description="v"/>'), False),
         (_MOSTLY, Operation(Kind.CREATE, xml='<primitive id="c" class="lsb" type="y"/>'), False),
         (_MOSTLY, Operation(Kind.BUMP), False),
+        # Root runs the command in settings-test.
+        (_MOSTLY, Operation(Kind.MODIFY, xml='<nvpair id="am1" name="settings-test"/>'), False),
+        ([_READ_ALL, ("write", 'reference="b"')], _WITH_TEST, False),
+        ([_READ_ALL, ("write", 'xpath="//resources"')], _WITH_TEST, True),
         (_MOSTLY, Operation(Kind.ERASE), False),
         (_MOSTLY, Operation(Kind.REPLACE, xml="<acls/>"), False),
         (_MOSTLY, Operation(Kind.MODIFY, xml='<nvpair id="o1" value="false"/>'), False),

@@ -71,7 +71,9 @@ def test_the_same_edits_on_both_nodes_never_warn(tmp_path, seed):
     site = Site(tmp_path, {"a": "n1"}, {"a": "n2"})
     for _ in range(4):
         lines = [each for each in lines if chance.random() < 0.7]
-        lines.append("".join(chance.choices(["include ", "/", "*", "[", '"', "#", "\\", "ü", "x", " ", "="], k=3)) + "q")
+        lines.append(
+            "".join(chance.choices(["include ", "/", "*", "[", '"', "#", "\\", "ü", "x", " ", "="], k=3)) + "q"
+        )
         site.files = {node: {"a": "\n".join((node, *lines))} for node in site.files}
         assert site.findings() == {"a": "notice"}
 

@@ -2,6 +2,7 @@
 
 import os
 import re
+import subprocess
 from types import SimpleNamespace
 
 import pytest
@@ -95,6 +96,23 @@ def test_dpkg_is_asked_once(monkeypatch):
     assert "/etc/nginx" in found.settings
     monkeypatch.setattr(packages.subprocess, "run", None)
     assert packages.of_unit("/etc/systemd/system/nginx.service", kept).settings == found.settings
+
+
+@pytest.mark.needs("rpm", "rpmbuild")
+def test_rpm_knows_the_packages_of_one_source(tmp_path, monkeypatch):
+    unit = made(tmp_path / "shop.service")
+    made(tmp_path / ".rpmmacros", f"%_dbpath {tmp_path}/db\n%_topdir {tmp_path}\n%__os_install_post %nil\n")
+    spec = f"""Name: my-shop\nVersion: 1\nRelease: 1\nSummary: s\nLicense: MIT\nBuildArch: noarch\n%description
+%package common\nSummary: s\n%description common
+%install\nmkdir -p %buildroot/etc/shop %buildroot/var/lib/shop %buildroot{tmp_path}\ntouch %buildroot{unit}
+%files\n{unit}\n/var/lib/shop\n%files common\n/etc/shop\n"""
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(packages, "_DATABASES", ("/none", f"{tmp_path}/db"))
+    subprocess.run(["rpmbuild", "--quiet", "-bb", made(tmp_path / "shop.spec", spec)], check=True)
+    subprocess.run(
+        ["rpm", f"--dbpath={tmp_path}/db", "-i", "--justdb", "--nodeps", *tmp_path.glob("RPMS/*/*")], check=True
+    )
+    assert packages.of_unit(str(unit), Notes())[:3] == ("my-shop", ["/etc/shop"], ["/var/lib/shop"])
 
 
 @pytest.mark.parametrize(
