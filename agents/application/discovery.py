@@ -23,6 +23,7 @@ from agents.folders import stores
 from agents.folders.scope import is_within
 from agents.preparation.machine import has_systemd, run
 
+ROOT = Path("/")
 _COMMON_USERS: Final = frozenset(("", "root", "nobody", "daemon", "www-data", "apache", "nginx", "wwwrun"))
 _CRON_FILES: Final = ("etc/crontab", "etc/cron.*/*", "var/spool/cron/*", "var/spool/cron/*tabs/*")
 _GUARDED: Final = re.compile(r"is-active|crm_resource|crm resource (status|locate)")
@@ -39,7 +40,7 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
     state, unit = State(application, followed), units.with_udp(unit)
     places = [replace(each, stores=stores.presumed(state.open_in(each.path))) for each in state.places()]
     places += _written_settings(application, state)
-    own = [*(each.path for each in places), *hosted(application.settings)]
+    own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
     own += [each for each in (application.folder,) if each.count("/") > 1]
     own += [
         each
@@ -111,7 +112,7 @@ def _companions(application: Application, signs: _Signs) -> Iterator[str]:
     for name in sorted(
         {*active} - {unit.name, *unit.parts, *unit.triggers}, key=lambda each: (each.split(".")[-1] != "service", each)
     ):
-        is_local = os.path.exists(f"/etc/systemd/system/{re.sub(r'@.*[.]', '@.', name)}")
+        is_local = (ROOT / "etc/systemd/system" / re.sub(r"@.*\.", "@.", name)).exists()
         if name in near or is_local:
             shown = units.show(name)
             is_job = shown.get("Type") == "oneshot" and shown.get("RemainAfterExit") != "yes"
@@ -129,14 +130,14 @@ def _works_for(application: Application, signs: _Signs, unit: Properties) -> boo
     return signs.fit(worker.get("User", ""), " ".join(texts))
 
 
-def _cron_jobs(application: Application, signs: _Signs, root: Path = Path("/")) -> Iterator[str]:
+def _cron_jobs(application: Application, signs: _Signs) -> Iterator[str]:
     """Yield the files with jobs for an application. Their lines can have passwords, and stay here."""
-    for file in sorted({each for pattern in _CRON_FILES for each in root.glob(pattern) if each.is_file()}):
+    for file in sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()}):
         with suppress(OSError):
             text = file.read_text("utf-8", "replace")
             lines = [each for each in text.splitlines() if each.strip() and not each.lstrip().startswith("#")]
             is_named = str(file) in application.package.cron_jobs or file.name == application.stem
-            if file.parent.name not in ("etc", "cron.d") and "spool" not in file.parts:  # It is one script.
+            if file.parent.name not in ("etc", "cron.d") and "/var/spool/" not in str(file):  # It is one script.
                 lines = [] if is_named and application.package.name else [f"@daily root {' '.join(lines)}"]
             jobs = (each for each in lines if re.match(r"\s*[\d*@]", each) and not _GUARDED.search(each))
             if any(is_named or signs.fit(_user_of(file, each), each) for each in jobs):
@@ -145,4 +146,4 @@ def _cron_jobs(application: Application, signs: _Signs, root: Path = Path("/")) 
 
 def _user_of(file: Path, job: str) -> str:
     """Return who runs a line of crontab(5)."""
-    return file.name if "spool" in file.parts else "".join(job.split()[1 if "@" in job.split()[0] else 5 :][:1])
+    return file.name if "/var/spool/" in str(file) else "".join(job.split()[1 if "@" in job.split()[0] else 5 :][:1])

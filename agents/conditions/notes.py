@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -24,7 +25,7 @@ def keep(folder: Path, checks: Iterable[Check]) -> None:
     """Delete the notes of resources that are gone, so that a new set-up begins anew."""
     names = set(map(_name, checks))
     with suppress(OSError):
-        for file in [each for each in folder.iterdir() if each.name not in names]:
+        for file in [each for each in folder.iterdir() if each.name.removesuffix("+") not in names]:
             file.unlink()
 
 
@@ -49,11 +50,14 @@ class Notes:
         """Return whether the value is safe. An idle node writes nothing, because its values stay the same."""
         values = {**self._values, name: json.loads(json.dumps(value))}
         if self._file and values != self._values:
-            from agents.replicated.files import write  # Few rounds need it.
-
+            new = self._file.with_name(f"{self._file.name}+")
             try:
                 self._file.parent.mkdir(0o700, exist_ok=True)
-                write(self._file, json.dumps(values))
+                with new.open("w", encoding="utf-8") as file:
+                    json.dump(values, file)
+                    file.flush()
+                    os.fsync(file)
+                new.replace(self._file)
             except OSError:
                 return False
         self._values = values

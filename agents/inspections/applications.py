@@ -86,7 +86,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[units.Properties
 
 def _written(notes: Notes, places: Sequence[Place], followed: Sequence[str], *, is_running: bool) -> list[str]:
     """Return the places in which the unit has written here. Its state stays behind when it moves away."""
-    seen, found = {each.path: each for each in places}, {}
+    seen, found = {each.path: each for each in places}, dict[str, bool]()
     for path, is_firm in notes.get("written", {}).items():
         if place := seen.get(path):
             found |= {path: is_firm} if place.written or not place.firm else {}

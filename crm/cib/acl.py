@@ -162,18 +162,23 @@ def judge(editor: Editor, before: Permissions, user: str) -> list[ReportItem]:
         if element.getroottree().getroot() is not editor.document:
             continue  # removed again; judged below
         permissions = after if any(e in inserted for e in (element, *element.iterancestors())) else before
+        items += (_denied(each, "set", user) for each in _commands(element, after, is_new=permissions is after))
         if permissions is after and _only_holds(element, permissions):
             continue
-        # Root runs this command. The right to stop a resource by its meta-attributes must not be enough for that.
-        is_command = element.tag == "nvpair" and element.get("name") == SETTINGS_TEST
-        resources = editor.document.find("configuration/resources") if is_command else None
-        is_beyond = resources is not None and after.of(resources) is not Access.WRITE
-        if is_beyond or permissions.of(element) is not Access.WRITE:
+        if permissions.of(element) is not Access.WRITE:
             items.append(_denied(element, "changed" if permissions is before else "added", user))
     for element, parent in editor.removed:
         if not any(e in inserted for e in (parent, *parent.iterancestors())) and element not in inserted:
             items.extend(_denied(part, "removed", user) for part in _not_writable(element, parent, before))
     return items
+
+
+def _commands(element: etree._Element, permissions: Permissions, *, is_new: bool) -> list[etree._Element]:
+    """Return the tests that a user may not set. Root runs them, so the right to stop a resource is not enough."""
+    pairs = (each for each in (element.iter("nvpair") if is_new else (element,)) if each.tag == "nvpair")
+    found = [each for each in pairs if each.get("name") == SETTINGS_TEST]
+    resources = element.getroottree().find("configuration/resources") if found else None
+    return [] if resources is not None and permissions.of(resources) is Access.WRITE else found
 
 
 def _only_holds(element: etree._Element, permissions: Permissions) -> bool:

@@ -132,7 +132,7 @@ def _remaining(
     state: ClusterState, design: Design, service: Service, found: Survey, hosts: Survey, home: str
 ) -> Iterator[str]:
     units = list(design.units)
-    again = f"crm protect {units[-1]}"
+    again = f"crm protect {next((each for each in reversed(units) if each.endswith('.service')), units[-1])}"
     if found.absent:
         yield f"{', '.join(found.absent)} is offline and was not checked. When it is back:  {again}"
     for unit in units:

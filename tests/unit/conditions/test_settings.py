@@ -42,7 +42,7 @@ class Site:
 
     def findings(self):
         found = read(cib := cluster(), overview(cib, **self.results()), NOW).verdict.findings
-        return {os.path.basename(each.item): each.severity for each in found if each.code == "nodes-differ"}
+        return {Path(each.item).name: each.severity for each in found if each.code == "nodes-differ"}
 
 
 @pytest.mark.parametrize("change", [{"a.conf": "x=2"}, {"a.conf": "x=1", "conf.d/new": ""}, {}])
@@ -113,7 +113,7 @@ def test_includes_and_links_are_followed_and_pipes_are_not_read(tmp_path):
     (tmp_path / "etc/loop").symlink_to(tmp_path / "etc")
     os.mkfifo(tmp_path / "etc/pipe")
     found = Settings().add([str(tmp_path / "etc")])
-    assert {os.path.basename(path) for path, (_, total) in found.files.items() if total} == {"main", "a.conf", "link"}
+    assert {Path(path).name for path, (_, total) in found.files.items() if total} == {"main", "a.conf", "link"}
     before = stamps(*found.watched)
     assert str(tmp_path / "more") in before and comparing.is_listed(f"{tmp_path}/more/new.conf", found.listed)
 
@@ -171,7 +171,7 @@ def of_database(wizard, **parameters):
 @pytest.fixture
 def open_folder():
     with tempfile.TemporaryDirectory() as name:
-        os.chmod(name, 0o755)
+        Path(name).chmod(0o755)
         yield Path(name)
 
 

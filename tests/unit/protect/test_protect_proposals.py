@@ -10,6 +10,10 @@ from test_protect_plans import IP, Nodes
 from agents.application.facts import Belongings, Place
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.console.drafts import Draft, examine
+from crm.console.forms.entries import Entries, form_for
+from crm.console.html import Html
+from crm.console.pages.action import DISTURBING, WORDS, place
 from crm.editing.configuration import Configuration
 from crm.protect import proposal
 from crm.protect.folders.wish import FolderWish
@@ -111,3 +115,19 @@ def test_only_the_yes_of_a_person_takes_an_offer(monkeypatch, terminal, force, a
     shell = SimpleNamespace(warn=said.append, ask=lambda _: answer, force=force, preview=False)
     taken = Dialog(shell).propose(Work("shop", "", offer=Offer("crm protect shop worker", print)))
     assert (taken is print, said) == (is_taken, ["Proposed command:  crm protect shop worker"])
+
+
+def test_the_console_shows_the_proposal_as_text_and_its_field_accepts_it():
+    nodes = Discovering(shop=["worker.service"])
+    cib = nodes.edit.root
+
+    def page(**values):
+        entries = Entries("protect")
+        entries = entries.in_form(form_for(nodes, cib, entries))
+        typed = entries.with_values({**entries.shown, "units": "shop", "check": "test 1 '<' 2", **values})
+        found = examine(nodes, cib, Draft(entries=typed))
+        return found.work.line, Html().parts("draft.parts.html").findings(found, WORDS, place, DISTURBING)
+
+    line, text = page()
+    assert "worker" not in line and "<code>crm protect shop.service worker.service" in text and "&lt;" in text
+    assert "worker" in page(proposal="yes")[0]

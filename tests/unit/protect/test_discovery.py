@@ -1,0 +1,48 @@
+"""Which units and cron jobs belong to an application."""
+
+import pytest
+
+from agents.application import discovery, units
+from agents.application.facts import Unit
+
+SHOP = {"Id": "shop.service", "StateDirectory": "shop", "User": "shopper", "ConsistsOf": "feed.service"}
+OTHERS = {
+    "feed.service": {},
+    "shop-worker.service": {},
+    "shop-migrate.service": {"Type": "oneshot"},
+    "shopping.service": {"ExecStart": "/bin/serve /var/lib/shopping"},
+    "mailer.service": {"User": "shopper"},
+    "shop@second.service": {"User": "shopper"},
+    "nightly.timer": {"Unit": "nightly.service"},
+}
+
+
+@pytest.fixture
+def found(tmp_path, monkeypatch):
+    shown = {name: {"Id": name, **each} for name, each in OTHERS.items()}
+    shown["nightly.service"] = {"Id": "nightly.service", "ExecStart": "/bin/tar cf /backup /var/lib/shop"}
+    files = {
+        **{f"etc/systemd/system/{name}": "" for name in ("shop@.service", *OTHERS)},
+        "etc/cron.d/by-folder": "MAILTO=x\n0 1 * * * root find /var/lib/shop/old -delete",
+        "etc/cron.d/guarded": "@daily shopper systemctl -q is-active shop && report",
+        "etc/cron.d/other": "# 0 1 * * * shopper report\n0 1 * * * root report",
+        "etc/cron.daily/script": "#!/bin/sh\ncd /var/lib/shop\n",
+        "var/spool/cron/crontabs/shopper": "*/5 * * * * report",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(discovery, "ROOT", tmp_path)
+    monkeypatch.setattr(discovery, "has_systemd", lambda: True)
+    monkeypatch.setattr(discovery, "run", lambda *_: "\n".join(f"{each} loaded active" for each in OTHERS))
+    monkeypatch.setattr(units, "show", shown.get)
+    monkeypatch.setattr(units, "with_family", lambda name: (Unit(name), [SHOP]))
+    return discovery.belongings("shop.service", ["/var/lib/shop"])
+
+
+def test_companions_share_a_name_a_user_or_a_folder(found):
+    assert found.companions == ["feed.service", "mailer.service", "shop-worker.service", "nightly.timer"]
+
+
+def test_cron_jobs_are_named_until_they_ask_for_the_active_node(found):
+    assert [each.rpartition("/")[2] for each in found.cron_jobs] == ["by-folder", "script", "shopper"]
