@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 
 import pytest
@@ -222,3 +223,26 @@ def test_a_day_of_people_who_use_systemctl(site: Site) -> None:
     site.sh("n2", "crm -F -w maintenance on job && systemctl stop job")
     assert "job.service does not run on n2" in site.sh("n1", "crm protect job", 1)
     assert "is stopped and disabled" in site.sh("n1", "crm unprotect job")
+
+
+@pytest.mark.extended
+@pytest.mark.needs("rsync")
+def test_state_and_settings_that_would_not_follow_are_findings_until_their_repair(site: Site) -> None:
+    def warnings() -> set[str]:
+        found = json.loads(site.sh("n1", "crm status --json", None))["findings"]
+        return {each["item"] for each in found if each["subject"] == "till.service" and each["severity"] == "warning"}
+
+    start = "/bin/sh -c 'echo 1 >> /var/lib/till/sales; exec sleep infinity'"
+    site.install("till.service", f"[Service]\nStateDirectory=till\nEnvironmentFile=/etc/till.env\nExecStart={start}\n")
+    for node in site.lab.nodes:
+        site.sh(node, f"printf 'NODE={node}\\nPASSWORD=old\\n' > /etc/till.env")
+    site.sh("n1", "crm configure property spare-check-interval=15s && systemctl start till")
+    assert "--folder /var/lib/till --source n1" in site.sh("n2", "crm protect till --test 'test ! -e /etc/broken'")
+    site.sh("n1", "sed -i s/old/new/ /etc/till.env")
+    site.wait(lambda: warnings() == {"/var/lib/till", "/etc/till.env"}, "not both are reported")
+    site.sh("n2", "touch /etc/broken; sed -i s/old/new/ /etc/till.env")
+    assert "n2 has a copy of /var/lib/till" in site.sh("n2", "crm protect till --as-proposed")
+    site.wait(lambda: warnings() == {"settings-test"}, "the test does not fail alone")
+    site.sh("n2", "rm /etc/broken")
+    site.wait(lambda: not warnings(), "the repair is not noticed")
+    site.sh("n1", "crm unprotect till && crm configure property spare-check-interval=5min")

@@ -19,6 +19,7 @@ from crm.protect import proposal
 from crm.protect.folders.wish import FolderWish
 from crm.protect.wish import Wish
 from crm.shell.working import Dialog
+from crm.version import VERSION
 from crm.wizards.recipes import WizardError
 from crm.work.plan import Offer, Work
 
@@ -29,6 +30,8 @@ class Discovering(Nodes):
         self.companions, self.lacking, self.is_old = companions, (), False
 
     def call(self, method, /, **params):
+        if method == "status":
+            return {"node": "n1", "releases": {"n1": VERSION, "n2": VERSION}}
         if method != "application.discover":
             return super().call(method, **params)
         if self.is_old:
