@@ -187,14 +187,13 @@ HALF_DEAD = (
     "pull:0 left:0",
     "pull:{standby} stays:15",
     "pull:0 left:0 plug:0 wait:{later} pull:0 stays:10",
-    "{broken}:0 left:0",
-    "{broken}:{standby} served",
+    *(f"{fault}:{rest}" for fault in ("fail-disk", "lock-disk") for rest in ("0 left:0", "{standby} served")),
     "hang-disk:0 left:0",
     "hang-disk:{standby} served",
     "hang-disk:0 stays:30",
     "pull:0 wait:{later} crash:{any} wait:{moment}",
     "pull:0 wait:{later} kill:{any} wait:{moment}",
-    "{broken}:0 wait:{later} crash:0 served",
+    "fail-disk:0 wait:{later} crash:0 served",
 )
 """These need a second link, beside which `cut` means something else. So they have a run of their own."""
 YEAR = (
@@ -289,7 +288,6 @@ def at_random(seed: int, nodes: int, faults: int, patterns: tuple[str, ...] = PA
                 accident=dice.choice(("crash", "pause", "cut", "kill")),
                 moment=round(dice.uniform(0.3, 4), 1),
                 later=round(dice.uniform(2, 8), 1),
-                broken=dice.choice(("fail-disk", "lock-disk")) if "{broken}" in pattern else "",
             )
             faults -= count_faults(parse(line, nodes))
             yield line
