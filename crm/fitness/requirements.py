@@ -41,12 +41,14 @@ class Requirements:
     """`inspected`: the top-level resource of each primitive whose inspection may find further folders.
 
     `leaving`: the top-level resources that leave an unfit node. `mounted`: the mount points of the cluster's resources.
+    `programs`: the top-level resources that cannot work without the disk of the operating system.
     """
 
     stated: tuple[Requirement, ...] = ()
     inspected: tuple[tuple[str, str], ...] = ()
     leaving: frozenset[str] = frozenset()
     mounted: frozenset[str] = frozenset()
+    programs: frozenset[str] = frozenset()
 
 
 class _Primitive(NamedTuple):
@@ -84,10 +86,11 @@ def of(document: _Element, node: str, system_folder: str) -> Requirements:
         folders = each.claimed(Claim.DATA_FOLDER, Claim.MIRRORED_FOLDER)
         found += (Requirement(Kind.DISK, each.top, path) for path in folders if path.startswith("/"))
     found += (Requirement(Kind.PROCESS, each.top, holds=False) for each in primitives)
-    programs = (each for each in primitives if each.top in leaving and each.row.holds_data)
-    found += (Requirement(Kind.DISK, each.top, system_folder, holds=False) for each in programs)
+    programs = frozenset(each.top for each in primitives if each.row.holds_data)
+    found += (Requirement(Kind.DISK, each, system_folder, holds=False) for each in sorted(programs & leaving))
     mounted = frozenset(path for each in primitives for path in each.claimed(Claim.MOUNT_POINT))
-    return Requirements(tuple(dict.fromkeys(found)), tuple((each.id, each.top) for each in settled), leaving, mounted)
+    inspected = tuple((each.id, each.top) for each in settled)
+    return Requirements(tuple(dict.fromkeys(found)), inspected, leaving, mounted, programs)
 
 
 def _primitives(document: _Element, node: str) -> Iterator[_Primitive]:

@@ -3,7 +3,8 @@
 Theory of operation. The nodes publish their faults (`crm.cib.node_faults`). For a service with `leave-unfit-node`, a
 fault becomes a location ban, like the health of a node. But leaving must never make things worse. So the bans are tried
 first, and count only if all resources that had a place still have one, and each new primary has its data. Otherwise
-weaker bans are tried, and at last none. Resources that colocations tie together are judged together.
+weaker bans are tried, and at last none. Resources that colocations tie together are judged together. Meanwhile the
+other services stay where they are, because an even spread would send one of them to the node that was just left.
 
 A service leaves only for a node that has proven itself fit. To keep it from arriving on an unfit node needs no proof.
 
@@ -24,10 +25,10 @@ from crm.policy import parts
 from crm.policy.assign import assign
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.history.fencing import can_fence, request_fencing
-from crm.policy.model import INFINITY, Assignment, Cause, ClusterState, Node, Resource, Role
+from crm.policy.model import INFINITY, Assignment, Cause, Clone, ClusterState, Node, Resource, Role
 from crm.policy.related import related
 from crm.policy.replicas import copies, holds, records
-from crm.policy.unfit_services import Service, can_move, faults_of, has_roles, needing
+from crm.policy.unfit_services import Service, can_move, faults_of, has_roles, needing, serves_on
 
 if TYPE_CHECKING:
     from crm.policy.constraints.read import Constraints
@@ -56,7 +57,7 @@ def with_unfit_avoided(state: ClusterState, constraints: Constraints) -> Locatio
     if not services:
         return constraints.locations
     problems = len(state.problems)
-    trials = _Trials(state, constraints, services)
+    trials = _Trials(state, constraints, services, faults)
     bans = trials.helpful_bans()
     for node in faults:
         if escape := trials.escape_from(node, bans):
@@ -64,11 +65,15 @@ def with_unfit_avoided(state: ClusterState, constraints: Constraints) -> Locatio
             request_fencing(state, node, reason)
             break  # The next decision judges the other nodes.
     del state.problems[problems:]
-    return _with(constraints.locations, bans)
+    return trials.locations(bans)
 
 
-def _with(locations: Locations, bans: Iterable[Location]) -> Locations:
-    return replace(locations, records=[*locations.records, *bans])
+def _anchors(state: ClusterState, faults: Mapping[Node, Sequence[Fault]]) -> Iterator[Location]:
+    """Yield the least stickiness for the services on sound nodes that have none."""
+    for top in (each for each in state.resources if not isinstance(each, Clone)):
+        loose = (leaf for leaf in top.leaves()[:1] if leaf.stickiness <= 0)
+        if sound := [node for leaf in loose for node in leaf.active_nodes if node not in faults]:
+            yield Location(top, dict.fromkeys(sound, 1), Cause(CAUSE, top.id, "it stays while another node is unfit"))
 
 
 def _ban(service: Service, nodes: Iterable[Node], text: str) -> Iterator[Location]:
@@ -80,13 +85,24 @@ def _ban(service: Service, nodes: Iterable[Node], text: str) -> Iterator[Locatio
 class _Trials:
     """Assigns the resources with some bans, and compares that with the assignment without any."""
 
-    def __init__(self, state: ClusterState, constraints: Constraints, services: Sequence[Service]) -> None:
-        self._state, self._constraints, self._services = state, constraints, services
+    def __init__(
+        self,
+        state: ClusterState,
+        constraints: Constraints,
+        services: Sequence[Service],
+        faults: Mapping[Node, Sequence[Fault]],
+    ) -> None:
+        self._state, self._constraints, self._services, self._faults = state, constraints, services, faults
+        self._anchors = list(_anchors(state, faults))
         self._together = related(state.cib, ("rsc_colocation",))
         self._plain = self._assign(())
 
-    def _assign(self, bans: Iterable[Location]) -> Assignment:
-        return assign(self._state, _with(self._constraints.locations, bans), self._constraints.colocations)
+    def locations(self, bans: Sequence[Location]) -> Locations:
+        own = self._constraints.locations
+        return replace(own, records=[*own.records, *bans, *self._anchors]) if bans else own
+
+    def _assign(self, bans: Sequence[Location]) -> Assignment:
+        return assign(self._state, self.locations(bans), self._constraints.colocations)
 
     def _component(self, rsc: Resource) -> int:
         return self._together.get(rsc.outermost.id, -1)
@@ -102,7 +118,7 @@ class _Trials:
             if not bans:
                 continue
             trial = self._assign((*kept, *bans))
-            harmed = {self._component(each) for each in (*self._lost(trial), *self._doubted(trial))}
+            harmed = {self._component(each) for each in (*self._harmed(trial), *self._displaced(trial))}
             if not harmed <= {self._component(each.resource) for each in bans}:
                 continue  # A service would take the capacity of another one.
             kept += [each for each in bans if self._component(each.resource) not in harmed]
@@ -139,14 +155,23 @@ class _Trials:
 
     # --- harm --------------------------------------------------------------------------------------------------------
 
-    def _lost(self, trial: Assignment) -> set[Resource]:
-        """Return the top-level resources that would serve without the bans, and do not with them."""
-        return {top for top in self._state.resources if not _serving(top, self._plain) <= _serving(top, trial)}
+    def _harmed(self, trial: Assignment) -> set[Resource]:
+        """Return the top-level resources that would serve without the bans, and do not with them, or with less data."""
+        lost = (top for top in self._state.resources if not _serving(top, self._plain) <= _serving(top, trial))
+        return {*lost, *self._doubted(trial)}
+
+    def _displaced(self, trial: Assignment) -> Iterator[Resource]:
+        """Yield the top-level resources that the bans would send to a node that lacks what they need."""
+        for node, faults in self._faults.items():
+            users = {name for each in faults if each.is_active for name in each.users}
+            for top in (each for each in self._state.resources if each.id in users):
+                if node in _homes(top, trial) - _homes(top, self._plain) and not serves_on(top, node):
+                    yield top
 
     def _doubted(self, trial: Assignment) -> Iterator[Resource]:
         """Yield the clones that the bans would promote on a node that may lack data."""
         for data in copies.read(self._state):
-            new = _primaries(data.clone, trial) - _primaries(data.clone, self._plain)
+            new = _homes(data.clone, trial) - _homes(data.clone, self._plain)
             if any(holds.doubted(data, node) for node in new) and not self._counts_as_crash(data):
                 yield data.clone
 
@@ -171,7 +196,7 @@ class _Trials:
         without = [Location(top, {node: -INFINITY}, cause) for top in self._state.resources]
         all_bans = [*bans, *(ban for each, faults in stuck.items() for ban in self._to_fit_nodes(each, node, faults))]
         trial = self._assign((*all_bans, *without))
-        harmed = {*self._lost(trial), *self._doubted(trial)}
+        harmed = self._harmed(trial)
         saved = [each for each in stuck if all(_is_up(top, trial) and top not in harmed for top in each.tops)]
         doomed = {name for faults in stuck.values() for fault in faults for name in fault.holders}
         if not saved or not _are_doomed(harmed, doomed, parts.owners(self._state.cib)):
@@ -212,6 +237,7 @@ def _is_up(top: Resource, assignment: Assignment) -> bool:
     return any(promoted or not has_roles(top) for _, promoted in _serving(top, assignment))
 
 
-def _primaries(clone: Resource, assignment: Assignment) -> set[Node]:
-    promoted = (leaf for leaf in clone.leaves() if assignment.next_role[leaf.index] is Role.PROMOTED)
-    return {node for leaf in promoted if (node := assignment.node[leaf.index]) is not None}
+def _homes(top: Resource, assignment: Assignment) -> set[Node]:
+    """Return the nodes on which a resource would serve. A standby does not."""
+    serving = (leaf for leaf in top.leaves() if not has_roles(top) or assignment.next_role[leaf.index] is Role.PROMOTED)
+    return {node for leaf in serving if (node := assignment.node[leaf.index]) is not None}

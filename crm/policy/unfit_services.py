@@ -25,9 +25,7 @@ class Service:
         return any(truthy(leaf.meta.get(OPTION)) for top in self.tops for leaf in top.leaves())
 
     def serves_on(self, node: Node) -> bool:
-        """Return whether it runs on a node. A standby does not serve."""
-        leaves = ((top, leaf) for top in self.tops for leaf in top.leaves() if node in leaf.active_nodes)
-        return any(not has_roles(top) or node in leaf.promoted_on for top, leaf in leaves)
+        return any(serves_on(top, node) for top in self.tops)
 
     def is_held_by(self, node: Node) -> bool:
         """Return whether it cannot serve elsewhere before something has stopped on a node."""
@@ -60,6 +58,11 @@ def needing(state: ClusterState, faults: Mapping[Node, Sequence[Fault]]) -> list
             for name in dict.fromkeys(owners.get(each, each) for each in fault.users):
                 needing.setdefault(name, {}).setdefault(node, []).append(fault)
     return [Service(name, tuple(tops[name]), found) for name, found in needing.items() if name in tops]
+
+
+def serves_on(top: Resource, node: Node) -> bool:
+    """Return whether a resource runs on a node. A standby does not serve."""
+    return any(node in leaf.active_nodes and (not has_roles(top) or node in leaf.promoted_on) for leaf in top.leaves())
 
 
 def has_roles(top: Resource) -> bool:

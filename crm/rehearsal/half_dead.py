@@ -1,7 +1,7 @@
 """Simulate the faults of a node that keeps its heartbeats: a pulled cable, and disks that fail or hang.
 
 The other nodes are assumed to pass their probes. A service that stays on the node counts as down if it has its address
-or its data there. Only the configuration tells that, so the folders that a unit names are not known here.
+there, or if it is a program and the disks are gone.
 """
 
 from __future__ import annotations
@@ -42,11 +42,10 @@ def after(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> S
         return stage
     kind, phase, cause = _FAULTS[fault.kind]
     cib = deepcopy(stage.cib)
-    own = [each for each in requirements.of(cib, name, "/").stated if each.kind is kind]
-    users, holders = {each.resource for each in own}, {each.resource for each in own if each.holds}
-    told = node_faults.Fault(
-        kind, "", phase, cause, *(tuple(sorted(each)) for each in (users, holders, stage.nodes - {name}))
-    )
+    required = requirements.of(cib, name, "/")
+    own = {each.resource for each in required.stated if each.kind is kind}
+    users = tuple(sorted(own | required.programs if kind is Kind.DISK else own))
+    told = node_faults.Fault(kind, "", phase, cause, users, users, tuple(sorted(stage.nodes - {name})))
     node = unpack(cib, now, masked=False).nodes_by_name[name.lower()]
     value = node_faults.text_of([*node_faults.read(node.attributes), told])
     StatusSection(cib, now).set_attributes(name, node.id, {ATTRIBUTE: value})

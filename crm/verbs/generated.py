@@ -81,7 +81,7 @@ def renew(cib: _Element, names: Iterable[str]) -> dict[str, list[str]]:
         family = [tops[name] for name in (service, *parts.outside(cib, [service]))]
         is_decided = any(_has(Reader(cib), each, OPTION) for each in family)
         for top in family:
-            is_helper = top.tag == "clone" and not Reader(cib).is_promotable(top)
+            is_helper = top.get("class") == "stonith" or (top.tag == "clone" and not Reader(cib).is_promotable(top))
             follows = top.get("id") in owners  # One switch on the service also counts for its mirror or address.
             added[top.get("id", "")] = give(cib, top, RETRY if is_decided or is_helper or follows else SERVICE)
     return {name: new for name, new in added.items() if new}

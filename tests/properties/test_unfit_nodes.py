@@ -135,6 +135,20 @@ def test_a_database_stays_behind_a_pulled_cable_if_its_spare_cannot_serve_all_da
     assert site.stays()
 
 
+def test_an_even_spread_sends_no_other_service_to_the_node_that_was_left():
+    site = Site("protect", more="primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy")
+    sound = [name for name in "abc" if site.place(name) == site.spare]
+    site.suffer(site.home, Kind.DISK)
+    site.serve("a failing disk")
+    assert sound and {site.place(name) for name in ("shop", *sound)} == {site.spare}
+
+
+def test_a_service_does_not_push_another_one_behind_its_pulled_cable():
+    site = Site("protect", more="primitive old IPaddr2 params ip=192.0.2.7\ncolocation apart -inf: old shop")
+    site.suffer(site.home)
+    assert site.stays()
+
+
 def test_one_service_that_cannot_leave_does_not_hold_the_other():
     site = Site("postgresql", "protect", more="location a shop 10: n1\nlocation b db-ip 10: n1")
     site.set("n2", {"master-db": "-INFINITY", "replication-db": "behind"})
@@ -247,8 +261,11 @@ def test_one_command_renews_the_service_of_an_earlier_release_and_restarts_nothi
 
 def test_the_rehearsal_tells_who_leaves_and_who_stays():
     site = Site("protect --folder", more="primitive old IPaddr2 params ip=192.0.2.7\nlocation o old 1: n1")
+    site.load("primitive unit systemd:unit\nlocation u unit 1: n2")
+    site.serve("a unit")
     results = {str(each.faults[0]): each for each in rehearse(replace(of_file(site.cib), half_dead=True)).results}
     for fault in (f"the disks of {site.home} fail", f"the disks of {site.home} hang"):
         assert results[fault].outcomes["shop"].effect is Effect.MOVED
     cable = results["n1 loses its cable, but not its second link"]
     assert cable.down() == ("old",) and f"{OPTION} is not set" in cable.reasons["old"]
+    assert results["the disks of n2 fail"].down() == ("unit",)

@@ -183,7 +183,8 @@ def renew_defaults(
     for name, options in added.items():
         shell.say(f"{name}: {' '.join(f'{each}={generated.SERVICE[each]}' for each in options)}")
     if not added:
-        shell.say("nothing was changed, because no such meta-attribute is missing")
+        hint = "" if resources else ". For a service that you have written, name it:  crm resource renew-defaults NAME"
+        shell.say(f"nothing was changed, because no such meta-attribute is missing{hint}")
 
 
 def _leave(context: typer.Context, resources: list[str], name: str, value: str, words: str) -> None:
