@@ -39,8 +39,8 @@ DEFAULT_NAME: Final = "pid"
 LOOK_S: Final = 0.05
 _NOTE_BYTES: Final = 64
 _RLIMIT_LOCKS: Final = 10
-_PARENT, _SESSION, _STARTED = 1, 3, 19
-"""Indices of the parent, the session and the start time in /proc/PID/stat, if the state has index 0."""
+_PARENT, _SESSION, _THREADS, _STARTED = 1, 3, 17, 19
+"""Indices in /proc/PID/stat, if the state has index 0."""
 TERM_SHARE: Final = 0.6
 """Part of a stop's timeout after which a process that has not ended is killed."""
 
@@ -255,7 +255,8 @@ def _fields(pid: int) -> list[str]:
         fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()
     except OSError:
         return []
-    return [] if fields[0] in "ZX" else fields
+    # A process whose main thread has ended looks like a zombie, while its other threads go on.
+    return [] if fields[0] in "ZX" and int(fields[_THREADS]) <= 1 else fields
 
 
 def _group_of(user: str) -> int:

@@ -7,6 +7,7 @@ import errno
 import os
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -139,14 +140,36 @@ def test_a_service_with_leftover_processes_is_not_stopped(workshop: Workshop) ->
     agent, settings = "ocf:vigil:Process", {"command": "sleep 1000 & sleep 2000"}
     assert workshop.run(agent, "start", **settings).ok
     pid = int((workshop.folder / "rsctmp" / "Process-r.pid").read_text().split()[0])
+    await_session(pid, lambda states: len(states) == 3)
     os.kill(pid, signal.SIGKILL)
+    await_session(pid, lambda states: sum(state[0] != "Z" for state in states) == 2)
     left = workshop.run(agent, "monitor", **settings)
     assert left.rc == OcfCode.UNKNOWN_ERROR
     assert "2 of its processes still run" in left.exit_reason
     assert workshop.run(agent, "stop", **settings).ok
-    states = subprocess.run(["ps", "-o", "stat=", "--sid", str(pid)], capture_output=True, text=True, check=False)
-    assert not [state for state in states.stdout.split() if state[0] != "Z"], "a process of its session still runs"
+    assert not [state for state in states_in(pid) if state[0] != "Z"], "a process of its session still runs"
     assert workshop.run(agent, "monitor", **settings).rc == OcfCode.NOT_RUNNING
+
+
+@pytest.mark.needs("ps")
+def test_a_program_runs_on_after_the_end_of_its_main_thread(workshop: Workshop) -> None:
+    program = "import ctypes, signal, threading as t; t.Thread(target=signal.pause).start(); ctypes.CDLL(None).pthread_exit(0)"
+    agent, settings = "ocf:vigil:Process", {"command": f"exec {sys.executable} -c '{program}'"}
+    assert workshop.run(agent, "start", **settings).ok
+    pid = int((workshop.folder / "rsctmp" / "Process-r.pid").read_text().split()[0])
+    await_session(pid, lambda states: states[0][0] == "Z")
+    assert workshop.run(agent, "monitor", **settings).ok
+    assert workshop.run(agent, "stop", **settings).ok
+    assert not any("l" in state for state in states_in(pid)), "a thread still runs"
+
+
+def states_in(session: int) -> list[str]:
+    command = ["ps", "-o", "stat=", "--sid", str(session)]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.split()
+
+
+def await_session(session: int, is_ready) -> None:
+    assert any(is_ready(states_in(session)) for _ in range(3000)), states_in(session)
 
 
 def test_a_program_is_not_started_if_its_pid_file_cannot_be_written(
