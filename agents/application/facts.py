@@ -121,7 +121,7 @@ class Place:
     written: bool = False
     """Whether a firm place has data, or another one has changed while the unit ran."""
     digest: str = ""
-    """It stands for the names and sizes of the files in a place that is not firm. "": it has none."""
+    """It stands for the files in a place that is not firm. "": it has none."""
     writable: bool = False
     """Whether it belongs to the application's user, and has none of its code."""
     has_code: bool = False

@@ -28,6 +28,7 @@ _ROWS: Final = (
     Program("httpd", "httpd -t", "-f -d"),
     Program("dnsmasq", "dnsmasq --test", "-C --conf-file -7 --conf-dir", settings="/etc/dnsmasq.d"),
     Program("dovecot", "doveconf -n", "-c", state="~/Maildir /var/mail", own="/var/lib/dovecot"),
+    Program("exim4", own="/var/lib/exim4"),
     Program("haproxy", "haproxy -c -q", "-f", own="/var/lib/haproxy"),
     Program("named", "named-checkconf", "-t -c=", state="/var/cache/bind"),
     Program("nginx", "nginx -t -q", "-c -p", own="/var/lib/nginx"),
@@ -37,6 +38,7 @@ _ROWS: Final = (
     Program("smbd smb", "testparm -s", "-s= --configfile="),
     Program("squid", "squid -k parse", "-f", own="/var/spool/squid"),
     Program("unbound", "unbound-checkconf", "-c=", own="/var/lib/unbound"),
+    Program("varnish varnishd", own="/var/lib/varnish"),
 )
 _BY_NAME: Final = {name: row for row in _ROWS for name in row.names.split()}
 

@@ -35,6 +35,8 @@ from agents.folders.scope import NEVER_COPIED, Scope, is_within, parent_of
 MAX_PLACES: Final = 30
 MAX_ENTRIES: Final = 2000
 """So many entries of one place are looked at, the upper ones first."""
+SMALL_BYTES, MAX_READ = 4096, 50
+"""A counter keeps its size. So the content of some small files counts, too."""
 MAX_PROCESSES: Final = 32
 """The other processes of a unit are usually workers like these."""
 _VOLATILE: Final = re.compile(r"/(tmp|var/(tmp|log|cache|run|lock|crash|backups|lib/(systemd|sss|dpkg|ucf)))(/|$)")
@@ -112,7 +114,9 @@ class State:
             found |= self._of_package()
         for pattern in application.row.state.split():
             found |= dict.fromkeys(_expanded(pattern), f"{application.stem} keeps data there")
-        found = {path: why for path, why in found.items() if self._is_data(path) or path in application.row.state}
+        found = {
+            path: why for path, why in found.items() if self._is_data(path) or path in application.row.state.split()
+        }
         for path in self._open:
             if self._is_data(path) and not self._is_scratch(path) and not self._application.follows(path):
                 found.setdefault(_place_of(path), f"{os.path.basename(path)} is open for writing")
@@ -154,6 +158,7 @@ class State:
         listed = dict(files)
         changed = any(each.st_size and each.st_mtime > self._started_s for each in listed.values())
         sizes = sorted((name, each.st_size) for name, each in listed.items())
+        small = [name for name, size in sizes if size <= SMALL_BYTES][:MAX_READ]
         folders = [each.path for each in _entries(path) if each.is_dir(follow_symlinks=False)]
         has_code = any(
             is_within(each, path) for each in (*self._application.unit.files, *self._application.unit.programs)
@@ -161,7 +166,7 @@ class State:
         # A server that runs as root writes for its users.
         owners = {_owner(each) for each in (path, *folders[:MAX_PLACES])} - {0}
         writable = bool(owners & self.accounts if self.accounts else owners) and not has_code
-        digest = digest_of(ascii(sizes).encode()) if sizes else ""
+        digest = digest_of(ascii((sizes, list(map(_head, small)))).encode()) if sizes else ""
         return Place(path, why, written=changed, digest=digest, writable=writable, has_code=has_code)
 
     def _files(self, place: str, without: tuple[str, ...]) -> Iterator[tuple[str, os.stat_result]]:
@@ -266,6 +271,13 @@ def _entries(folder: str) -> list[os.DirEntry[str]]:
     with suppress(OSError), os.scandir(folder) as entries:
         return sorted((each for each, _ in zip(entries, range(MAX_ENTRIES), strict=False)), key=lambda each: each.name)
     return []
+
+
+def _head(path: str) -> bytes:
+    # The application's user may have replaced the file by a link or a pipe.
+    with suppress(OSError), open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb", 0) as file:
+        return file.read(SMALL_BYTES) or b""
+    return b""
 
 
 def _owner(path: str) -> int:

@@ -44,7 +44,7 @@ OPTION: Final = "--as-proposed"
 MAX_NAMED: Final = 6
 MAX_STEPS: Final = 3
 """A companion can have companions of its own, up to this depth."""
-FIRST_CHECK_S: Final = 20
+FIRST_CHECK_S: Final = 10
 
 Found = Mapping[str, Mapping[str, Belongings]]
 """By node, and then by unit."""

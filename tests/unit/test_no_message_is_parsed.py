@@ -26,6 +26,7 @@ OTHER_PROGRAMS = (
     *("agents/runner.py", "agents/unit_journal.py", "crm/config/syntax.py", "crm/daemon/containers.py"),
     *("crm/keepalived/dump.py", "crm/policy/replicas/drbd_states.py", "crm/verbs/status/missing_address.py"),
     *("agents/guests/definition.py remove", "agents/workbench/bench.py run", "fencing/core.py _has_found_off"),
+    *("agents/application/discovery.py _cron_jobs", "agents/conditions/trial.py _is_excused"),
 )
 """Files that read what other programs say. An exit reason is all that OCF lets any agent tell."""
 NO_MESSAGES = (

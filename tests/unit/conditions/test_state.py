@@ -67,6 +67,14 @@ def test_of_a_folder_that_follows_in_part_the_rest_is_named(tmp_path, look):
     assert [(path, each.firm) for path, each in found.items()] == [("shop/sessions", False)]
 
 
+def test_a_counter_changes_the_digest_of_its_folder_and_a_log_does_not(tmp_path, look):
+    def digest_with(name, text):
+        made(tmp_path / "shop" / name, text)
+        return look(WorkingDirectory=str(tmp_path / "shop")).places["shop"].digest
+
+    assert digest_with("counter", "1") != digest_with("counter", "2") == digest_with("shop.log.1.gz", "x")
+
+
 def test_a_log_that_the_settings_name_is_no_state(tmp_path, look):
     start = command(f"/opt/shop/serve --access-log={tmp_path}/a/requests")
     with made(tmp_path / "a/requests").open("a"):
