@@ -49,6 +49,8 @@ class Fault:
     """Those of them that have their data or their address there."""
     fit: tuple[str, ...] = ()
     """The members that have passed the same probe for as long as this fault must last before the services leave."""
+    inferred: bool = False
+    """Only the silence of other machines shows it."""
 
     @property
     def is_active(self) -> bool:
@@ -79,4 +81,4 @@ def read(attributes: Mapping[str, str]) -> list[Fault]:
 def _fault(value: Mapping[str, Any]) -> Fault:
     users, holders, fit = (tuple(map(str, value[name])) for name in ("users", "holders", "fit"))
     kind, phase = Kind(value["kind"]), Phase(value["phase"])
-    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit)
+    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, bool(value.get("inferred")))

@@ -95,6 +95,8 @@ class _Probe:
     outcome: Outcome = field(default_factory=lambda: Outcome(Result.UNKNOWN))
     begun_ms: int = 0
     waits_since_ms: int | None = None
+    is_stuck: bool = False
+    """The running attempt was published as hanging. Progress of the disk then only delays the fencing."""
     tried_ms: int = 0
     """The beginning of the attempt that `outcome` comes from."""
     since_ms: int = 0
@@ -143,7 +145,7 @@ class Tracker:
         if probe is None or probe.waits_since_ms is None:
             return
         has_hung, had_passed = self._hangs(target, probe, now_ms), probe.passes
-        probe.outcome, probe.tried_ms, probe.waits_since_ms = outcome, probe.begun_ms, None
+        probe.outcome, probe.tried_ms, probe.waits_since_ms, probe.is_stuck = outcome, probe.begun_ms, None, False
         if outcome.result in (Result.UNSURE, Result.SILENT, Result.FAILED):
             probe.since_ms = probe.since_ms if probe.failures else probe.begun_ms
             probe.failures += 1
@@ -209,7 +211,7 @@ class Tracker:
         kind, item = target
         if probe.waits_since_ms is not None and self._hangs(target, probe, now_ms):
             cause = f"the disk of {item} does not answer" if kind is Kind.DISK else "the start of a process hangs"
-            fit = _fit(probe, probe.waits_since_ms, now_ms, FENCE_AFTER_MS, now_ms)
+            probe.is_stuck, fit = True, _fit(probe, probe.waits_since_ms, now_ms, FENCE_AFTER_MS, now_ms)
             return Fault(kind, item, Phase.HANGS, cause, *probe.users, fit)
         if probe.failures < LEAST_FAILURES or probe.tried_ms - probe.since_ms < PATIENCE_MS[kind]:
             return None
@@ -217,13 +219,15 @@ class Tracker:
         fit = _fit(probe, probe.since_ms, probe.tried_ms, patience_ms, now_ms)
         if probe.outcome.result is Result.UNSURE and not fit:
             return None
-        return Fault(kind, item, Phase.FAILS, probe.outcome.cause, *probe.users, fit)
+        is_inferred = probe.outcome.result is not Result.FAILED
+        return Fault(kind, item, Phase.FAILS, probe.outcome.cause, *probe.users, fit, is_inferred)
 
     @staticmethod
     def _hangs(target: Target, probe: _Probe, now_ms: int) -> bool:
         """Return False for the network, whose question has its own time limit. If that is late, the machine is busy."""
         since_ms = probe.waits_since_ms
-        return target.kind is not Kind.NETWORK and since_ms is not None and now_ms - since_ms >= HUNG_MS
+        is_late = since_ms is not None and now_ms - since_ms >= HUNG_MS
+        return target.kind is not Kind.NETWORK and (is_late or probe.is_stuck)
 
 
 def _fit(probe: _Probe, first_ms: int, last_ms: int, patience_ms: int, now_ms: int) -> tuple[str, ...]:

@@ -28,7 +28,7 @@ from crm.policy.reasons.words import listed
 from crm.policy.related import related
 from crm.policy.replicas import copies, keepers, records
 from crm.verbs.hands_off import how_to_end
-from crm.verbs.status import folders, spare, waiting
+from crm.verbs.status import folders, spare, unfit, waiting
 from crm.verbs.status.copies import bans
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING
 from crm.verbs.status.remedy import Layout, Step
@@ -179,7 +179,8 @@ def answer(
     question = replace(question, part=connected(part, resource, now, above=MANY))
     ways = ways_out(question.part, now, resource, node)
     given = _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
-    hints = (*needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints)
+    faults = (Step(each.cause) for each in unfit.of_service(found.state, found.rsc))
+    hints = (*faults, *needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints)
     return replace(given, facts=(*given.facts, *_fenced(question, found)), hints=hints)
 
 

@@ -14,7 +14,7 @@ from crm.commands.resources import RenewDefaults
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.fitness import requirements
-from crm.health.row import Health
+from crm.health.row import Health, Level
 from crm.policy import inject
 from crm.policy.model import FenceNode
 from crm.policy.schedule import schedule
@@ -242,6 +242,13 @@ def test_why_names_the_fault_after_the_service_has_left():
         assert f"on {site.home}, it is broken" in " ".join(answer(site.cib, site.now, resource, site.home).lines())
         (found,) = site.findings("node-unfit")
         assert found.health is Health.WARNING
+
+
+def test_a_service_that_stays_without_a_carrier_is_an_error_and_why_names_it():
+    site = Site("postgresql")
+    site.suffer(site.home, fit=())
+    assert [each.level for each in site.findings("node-unfit")] == [Level.ERROR]
+    assert f"On {site.home}, it is broken" in " ".join(answer(site.cib, site.now, "db-copies").lines())
 
 
 @pytest.mark.parametrize("name", ["protect --folder", "protect --container", "postgresql", "redis"])

@@ -11,7 +11,7 @@ from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Level
 from crm.policy import unfit_services
-from crm.policy.model import ClusterState, Node
+from crm.policy.model import ClusterState, Node, Resource
 from crm.policy.reasons.words import listed
 from crm.policy.unfit_services import Service
 from crm.verbs import generated
@@ -36,6 +36,14 @@ def read(state: ClusterState) -> Iterator[Finding]:
                 yield _of_fault(node, fault, users) if fault.is_active else _of_recovery(node, fault, users)
 
 
+def of_service(state: ClusterState, rsc: Resource) -> Iterator[Finding]:
+    """Yield the present faults of the nodes on which a resource's service serves."""
+    faults = unfit_services.faults_of(state)
+    for service in unfit_services.needing(state, faults) if faults else ():
+        for node, own in service.faults.items() if rsc.outermost in service.tops else ():
+            yield from (_of_fault(node, each, [service]) for each in own if each.is_active and service.serves_on(node))
+
+
 def outdated(state: ClusterState) -> list[Finding]:
     """Return a notice about the services of earlier releases, which stay on an unfit node."""
     names = generated.outdated(state.cib)
@@ -50,7 +58,7 @@ def outdated(state: ClusterState) -> list[Finding]:
 def _of_fault(node: Node, fault: Fault, users: Sequence[Service]) -> Finding:
     """Return an error if clients are affected. A gateway that no node reaches may have no clients behind it."""
     here = [each for each in users if each.serves_on(node)]
-    is_common = fault.kind is Kind.NETWORK and not fault.fit
+    is_common = fault.inferred and not fault.fit
     level = Level.ERROR if not is_common and any(each.suffers_from(fault, node) for each in here) else Level.WARNING
     words, command = _REPAIRS[fault.kind]
     repair = Step(f"On {node.name}, {words}", command.format(fault.item), node=node.name)

@@ -82,6 +82,14 @@ def test_a_disk_that_completes_other_writes_is_only_busy():
     assert not Pair(DISK).live(900, HANGS, busy=True)
 
 
+def test_one_write_of_a_disk_that_hangs_delays_the_fencing_and_ends_no_fault():
+    pair = Pair(DISK)
+    pair.live(30, HANGS)
+    later = [*pair.live(1, HANGS, busy=True), *pair.live(FENCE_AFTER_MS // 1000 - 1, HANGS)]
+    assert {each.phase for each in later} == {Phase.HANGS} and not fit(later)
+    assert fit(pair.live(2, HANGS))
+
+
 def test_a_late_question_on_the_network_is_no_fault():
     assert not Pair(NETWORK).live(120, HANGS)
 
