@@ -13,8 +13,6 @@ from agents.secrecy import covered
 TIMEOUT_S: Final = 5
 UNAVAILABLE: Final = "it answered 503"
 """Beginning of the problem of an application that lives, and declines to serve (RFC 9110, 15.6.4)."""
-PAGE_ATTRIBUTE: Final = "{}-unavailable-until"
-"""Transient node attribute, with the id of a check: until when it waits for the end of a 503, in seconds since 1970."""
 _PORTS: Final = {"http": 80, "https": 443, "tcp": 0}
 _EXPECTED: Final = "expected http://localhost:8080/health, https://..., tcp://localhost:8080 or a command"
 

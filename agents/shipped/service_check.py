@@ -22,7 +22,8 @@ from contextlib import suppress
 from typing import ClassVar, Final
 
 from agents import unit_parts
-from agents.health_check import PAGE_ATTRIBUTE, TIMEOUT_S, is_maintenance_page, problem, url_of
+from agents.health_check import TIMEOUT_S, is_maintenance_page, problem, url_of
+from agents.maintenance_page import PAGE_ATTRIBUTE
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
 

@@ -97,7 +97,10 @@ def _newest_state(about: Mapping[str, Any]) -> Iterator[str]:
 
 def _check_alone(target: Target, state: ClusterState, about: Mapping[str, Any]) -> list[str]:
     """Return the absent members. Raise VerbError if one is there, or may well be."""
-    here, members = about["node"], [each["name"] for each in (about.get("view") or {}).get("members", ())]
+    here, members = (
+        about.get("node", "this node"),
+        [each["name"] for each in (about.get("view") or {}).get("members", ())],
+    )
     if about.get("restricted"):
         raise VerbError(NOT_SO, "this needs the right to read the whole configuration")
     if not members:

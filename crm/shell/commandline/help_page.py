@@ -38,7 +38,7 @@ EXAMPLES: Final[dict[str, dict[str, dict[str, str]]]] = {
 }
 GROUPS: Final[dict[str, dict[str, str]]] = {
     "": {
-        "Set up": "cluster fencing protect unprotect alert script lab",
+        "Set up": "cluster fencing protect drill unprotect alert script lab",
         "Every day": "status why events resource node maintenance database files configure rehearse console help",
     },
     "cluster": {
@@ -65,6 +65,7 @@ SUMMARIES: Final = {
     "cluster": "Create or join a cluster, start and stop nodes, check their state.",
     "fencing": "Set up, check and test fencing, and show its history.",
     "protect": "Keep systemd units, a virtual machine or a container running.",
+    "drill": "Prove the failover of a service by doing it.",
     "unprotect": "Give a service back to systemd, libvirt or podman, still running.",
     "alert": "Get a message when a service is down, and when it runs again.",
     "script": "Wizards: set up common services from a few parameters.",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
-from agents.health_check import PAGE_ATTRIBUTE
+from agents.maintenance_page import PAGE_ATTRIBUTE
 from crm.commands.resources import SetMeta
 from crm.health.codes import Code
 from crm.health.finding import Finding
