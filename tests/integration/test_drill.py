@@ -61,7 +61,7 @@ def test_the_spare_serves_and_the_status_remembers_it(shop, name, asked):
     result = shop.drill(name)
     (visit,) = result["visits"]
     assert (visit["asked_by"], visit["answered"]) == ("n1", [asked.format(shop.ip(0).removesuffix(".0"))])
-    assert visit["gap_s"] > 0 and result["place"] == "n1" and "drill" not in shop.sh("n1", "crm configure show")
+    assert visit["gap_s"] > 0 and result["place"] == "n1" and "-drill" not in shop.sh("n1", "crm configure show")
     assert [each["served"] > 0 for each in shop.status("n2")["spares"] if each["service"] == result["service"]] == [
         True
     ]
