@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 LOOK_S: Final = 10.0
 ANSWER_S: Final = 1.0
 GOES_ON: Final = (
-    "The services there go on. Changes take effect, but are not safe until you repair that disk "
+    "Changes take effect, but are not safe until you repair that disk "
     "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
 )
 WAITS: Final = (
-    "The services there go on. Changes take effect, but are not safe until that disk answers again "
+    "Changes take effect, but are not safe until that disk answers again "
     "(on that node, dmesg shows the cause). A stop of the node would wait for the disk; crm node fence takes it out"
 )
 STAYS_OUT: Final = "This node joins the cluster as soon as you have repaired that disk"

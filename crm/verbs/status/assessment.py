@@ -42,7 +42,10 @@ def _after_disks(status: ClusterStatus, disks: Sequence[Finding], findings: Iter
         service = service_of.get(each.subject, "")
         # A disk that hangs gives the checks of room no result.
         disk = next((one for one in near if (one.node, service) in stored or _is_dead_beside(one, each)), None)
-        if disk is None or After.DISK not in each.row.after or each.severity is Level.NOTICE:
+        is_effect = After.DISK in each.row.after
+        if each.code is Code.DISK_FULL and each.condition == FAILED:  # The check of room has met the same fault.
+            disk, is_effect = next((one for one in disks if _is_dead_beside(one, each)), None), True
+        if disk is None or not is_effect or each.severity is Level.NOTICE:
             yield each
         else:
             first = Step(f"The disk of {disk.item} on {disk.node} is the likely cause.")

@@ -72,12 +72,15 @@ def _effect(node: Node, fault: Fault, here: Sequence[Service]) -> tuple[str, Rem
     if staying := [each for each in here if not each.leaves_unfit_nodes]:
         step = Step("To let such services leave", RenewDefaults(tuple(each.name for each in staying[:MAX_NAMED])))
         return f"The cluster leaves {_names(staying)} there, because {OPTION} is not set.", step
+    if node.maintenance or not any(leaf.managed for each in here for top in each.tops for leaf in top.leaves()):
+        return f"The cluster leaves {_names(here)} there, because of a maintenance.", why(here[0].name)
     if fault.blocks_stops and not fault.fit:
         condition = f"a service suffers from it, and another node has been fit for {FENCE_AFTER_S} s"
         return f"It could not stop {_names(here)}. It is fenced if {condition}.", NOTHING
     if not fault.fit:
         return f"The cluster leaves {_names(here)} there, because no other node has passed the same probe.", NOTHING
-    return f"The cluster moves {_names(here)} as soon as that loses no service and no data.", why(here[0].name)
+    condition = "only if a spare may take over, and if that loses no service and no data"
+    return f"The cluster moves {_names(here)} {condition}.", why(here[0].name)
 
 
 def _of_recovery(node: Node, fault: Fault, users: Sequence[Service]) -> Finding:

@@ -188,7 +188,7 @@ class Trial:
             "hang-disk": partial(site.break_disk, "hang"),
             "pull": site.pull,
             "plug": site.plug,
-            "left": self._left,
+            "left": self._await_move,
             "stays": self._stays,
             "lag": site.lag,
             "unlag": site.unlag,
@@ -236,7 +236,7 @@ class Trial:
         since, served = time.time(), self._site.clients.served
         await_none(self._site, Check.HEALING, lambda: "" if served(since) else "the service stays down")
 
-    def _left(self, node: str) -> None:
+    def _await_move(self, node: str) -> None:
         since, served = time.time(), self._site.clients.served
 
         def stays() -> str:
