@@ -192,6 +192,9 @@ METER: Final = Row(
 SERVICE_CHECK: Final = Row("ServiceCheck", "vigil")
 MACHINE: Final = Row("VirtualMachine", "vigil", (Claim(Kind.MACHINE, ("name",)),), manager="libvirt", migrates=True)
 CONTAINER: Final = Row("Container", "vigil", _CONTAINER, manager="podman")
+VOLUME: Final = Row(
+    "Volume", "vigil", (Claim(Kind.MOUNT_POINT, ("folders",), is_list=True), Claim(Kind.DEVICE, ("device",)))
+)
 DIRECTOR: Final = Row("Director", "vigil", holds_data=False)
 ROUTING: Final = Row("Routing", "vigil", holds_data=False, sets_attributes=True)
 ROUTED_ADDRESS: Final = Row(
@@ -208,6 +211,7 @@ NOTIFY: Final = Row("Notify", "vigil", references=(Reference("checks", "it ignor
 _OWN: Final = (
     *(POSTGRESQL, MARIADB, FOLDERS, METER, SERVICE_CHECK, MACHINE, CONTAINER, DIRECTOR, ROUTING, ROUTED_ADDRESS),
     ADDRESSES,
+    VOLUME,
     Row("Check", "vigil", holds_data=False, sets_attributes=True),
     Row("DLM", "vigil", units=("dlm",), needs_corosync=True),
     Row("Dummy", "vigil", migrates=True),

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from agents.conditions.check import Check, Result, Topic, stamps
 from agents.conditions.obstacle import Cause, Obstacle, Unmet
+from agents.volumes import host as volumes
 from crm.api.client import Client, socket_path
 from crm.cib import xml
 from crm.fence_setup import machine
@@ -54,6 +55,7 @@ def of_node(target: Target, run_dir: str | None, program: str = "crm") -> Iterat
         yield Obstacle(Unmet.BAD_SETTING, text, call.cure, item=call.caller)
     for text in (*drbd_handlers.problems(commands), *drbd_handlers.misfits()):
         yield Obstacle(Unmet.BAD_SETTING, text, "It needs no restart: crm help recipes/drbd")
+    yield from volumes.lasting()
     yield from machine.lasting()
 
 

@@ -97,6 +97,23 @@ def ledger_job(order: Values, member: Member) -> Values:
     return {**order, "home": str(member.state_dir / "folders" / resource)}
 
 
+def of_volume(call: Call) -> Values:
+    from agents.volumes.facts import Order
+
+    call.only("node", "step", "order", "password")
+    try:
+        order = Order.of(call.need_text("order"))
+    except ValueError as error:
+        raise ApiError(errors.BAD_REQUEST, f"order: {error}") from None
+    return {"order": order.text(), "name": order.name, "password": call.text("password") or ""}
+
+
+def volume_job(order: Values, member: Member) -> Values:
+    from crm.api.client import COMMANDS_FOLDER
+
+    return {**order, "commands": str(member.run_dir / COMMANDS_FOLDER)}
+
+
 def of_fencing(call: Call) -> Values:
     texts = ("watchdog", "disk", "use", "arbiter", "certificate")
     call.only("node", "step", "timeout_s", *texts)

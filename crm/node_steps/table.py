@@ -56,6 +56,7 @@ DISCOVERY: Final = Program("agents.application", "application.discovery", orders
 GUEST: Final = Program("agents.guests", "guest.step", orders.of_guest, orders.guest_job)
 FOLDERS: Final = Program("agents.folders.survey", "folders.inspect", orders.of_folders)
 LEDGER: Final = Program("agents.folders.resting", "folders.examine", orders.of_ledger, orders.ledger_job)
+VOLUME: Final = Program("agents.volumes", "volume.step", orders.of_volume, orders.volume_job)
 FENCING: Final = Program("crm.fence_setup.machine", "fencing.step", orders.of_fencing, orders.fencing_job)
 DATABASE: Final = Program("agents.preparation", "database.step", arguments=("service",))
 FILES: Final = Program("agents.folders.kept_step", "files.step")
@@ -78,6 +79,24 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
     ),
     "folders.inspect": (Step(FOLDERS, "inspect", LOOK_S),),
     "folders.examine": (Step(LEDGER, "examine", 300),),
+    "volume.inspect": tuple(Step(VOLUME, name, 600) for name in ("inspect", "listen", "reach", "hang_up", "progress")),
+    "volume.prepare": (
+        Step(VOLUME, "create", HOUR_S, "began to make the volume {name} on {node}"),
+        Step(VOLUME, "join", HOUR_S, "connected the volume {name} on {node}"),
+        Step(VOLUME, "format", HOUR_S, "gave the volume {name} its file system on {node}"),
+        Step(VOLUME, "guard", HOUR_S, "let units start only on the volume {name} on {node}"),
+        Step(VOLUME, "unguard", HOUR_S, "let units start without the volume {name} on {node}"),
+        Step(VOLUME, "copy_in", HOUR_S, "began to copy folders onto the volume {name} on {node}"),
+        Step(VOLUME, "finish_in", HOUR_S, "began to copy the last changes onto the volume {name} on {node}"),
+        Step(VOLUME, "tidy", HOUR_S, "set aside what was at the places of the volume {name} on {node}"),
+        Step(VOLUME, "copy_out", HOUR_S, "began to copy folders from the volume {name} on {node}"),
+        Step(VOLUME, "finish_out", HOUR_S, "began to copy the last changes from the volume {name} on {node}"),
+        Step(VOLUME, "drop_copies", HOUR_S, "deleted unfinished copies of the volume {name} on {node}"),
+        Step(VOLUME, "put_back", HOUR_S, "replaced the volume {name} by plain folders on {node}"),
+        Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),
+        Step(VOLUME, "remove", HOUR_S, "removed the settings of the volume {name} from {node}"),
+        Step(VOLUME, "destroy", HOUR_S, "removed the unused volume {name} from {node}"),
+    ),
     "fencing.inspect": _FENCING_LOOKS,
     "fencing.prepare": (
         *_FENCING_LOOKS,

@@ -1,0 +1,15 @@
+"""What a node does for `crm protect --data`: ext4 on DRBD, with a service's folders mounted from it.
+
+facts     the values that client and node exchange
+settings  the texts for DRBD and systemd
+records   what this node has made for each volume
+host      inspects this node
+ports     tries the replication port
+disks     makes and removes the disk below DRBD
+jobs      runs long work in the background, with its progress
+copying   copies and compares folders
+content   the layout of a volume, and the ways in and out of it
+owners    maps the ids of users
+mounts    mounts and unmounts
+agent     `ocf:vigil:Volume`
+"""

@@ -1,0 +1,111 @@
+"""Runs one step: `python -m agents.volumes STEP`. Job and result are JSON on the standard streams."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from agents.preparation.job import Obstacle
+from agents.preparation.machine import run
+from agents.step_program import serve
+from agents.volumes import content, disks, host, jobs, mounts, ports, records, settings
+from agents.volumes.facts import Order
+
+Answer = Mapping[str, Any] | None
+
+
+def _guard(order: Order) -> None:
+    record, text = records.need(order.name), settings.guard(order.folders)
+    records.save(replace(record, units=sorted({*record.units, *order.units})))
+    for unit in order.units:
+        records.write(records.guard_file(unit), text)
+    run("systemctl", "daemon-reload")
+
+
+def _unguard(order: Order) -> None:
+    if (record := records.find(order.name)) and record.units:
+        for unit in record.units:
+            records.delete(records.guard_file(unit))
+            with suppress(OSError):
+                records.guard_file(unit).parent.rmdir()
+        run("systemctl", "daemon-reload")
+        records.save(replace(record, units=()))
+
+
+def _unused(step: Callable[[Order], None], order: Order) -> None:
+    """Run a step that gives up a set-up. An old configuration can take a volume for new, but the node knows better."""
+    if (record := records.find(order.name)) and record.used:
+        raise Obstacle(f"the volume {order.name} has the service's data; see:  crm help guide/data")
+    step(order)
+
+
+def _tidy(order: Order) -> Answer:
+    mounted = mounts.points(records.need(order.name).volume.device)
+    for each in (each for each in order.folders if each not in mounted):
+        content.set_aside(Path(each))
+    return {"kept": content.kept_beside(order.folders)}
+
+
+def _put_back(order: Order) -> None:
+    if records.find(order.name):  # The record goes only after this step.
+        content.put_back(order.name)
+        _unguard(order)
+
+
+def _remove(order: Order, *, with_disk: bool) -> None:
+    _unguard(order)
+    if record := records.find(order.name):
+        disks.remove(record, with_disk=with_disk)
+
+
+def _reach(order: Order) -> Answer:
+    return {"reached": ports.reached(order.addresses, order.port)}
+
+
+_LOOKS: Final[Mapping[str, Callable[[Order], Answer]]] = {
+    "inspect": lambda order: asdict(host.inspect(order)),
+    "listen": lambda order: ports.listen(order.addresses, order.port),
+    "reach": _reach,
+    "hang_up": lambda order: ports.hang_up(order.addresses, order.port),
+    "progress": lambda order: asdict(jobs.progress(order.name)),
+}
+_CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
+    "cancel": lambda _: None,
+    "join": lambda order: disks.join(records.need(order.name).volume),
+    "format": lambda order: disks.make_file_system(records.need(order.name).volume),
+    "guard": _guard,
+    "unguard": partial(_unused, _unguard),
+    "tidy": _tidy,
+    "drop_copies": content.drop_copies,
+    "put_back": _put_back,
+    "remove": partial(_remove, with_disk=False),
+    "destroy": partial(_unused, partial(_remove, with_disk=True)),
+}
+_JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
+    "copy_in": partial(content.copy_in, last=False),
+    "finish_in": partial(content.copy_in, last=True),
+    "copy_out": partial(content.copy_out, last=False),
+    "finish_out": partial(content.copy_out, last=True),
+}
+
+
+def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
+    order = Order.of(job["order"])
+    if step in _LOOKS:
+        return _LOOKS[step](order) or {}
+    if step in _JOBS:
+        return asdict(jobs.start(order.name, partial(_JOBS[step], order)))
+    if step == "create":
+        if order.volume is None:
+            raise ValueError("expected a volume")
+        return asdict(jobs.start(order.name, partial(disks.create, order.volume, job["password"], job["commands"])))
+    with jobs.alone(order.name):
+        return _CHANGES[step](order) or {}
+
+
+if __name__ == "__main__":
+    serve(perform, Obstacle)

@@ -1,0 +1,178 @@
+"""The layout of a volume, and the ways of a folder onto it and back.
+
+Theory of operation. A volume has a folder for each of the service's folders, and a seal. Only a complete and compared
+copy gets the seal, and only a sealed volume is mounted at the folders. The first such mount marks the volume as used.
+From then on nothing is copied onto it.
+
+Nothing that lies at a folder's place is deleted or hidden. It is renamed before the volume or its copy takes the place.
+"""
+
+from __future__ import annotations
+
+import glob
+import hashlib
+import json
+import os
+import stat
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from agents.application import units
+from agents.preparation.job import Obstacle
+from agents.preparation.machine import run
+from agents.replicated import aside
+from agents.volumes import copying, mounts, owners, records
+from agents.volumes.facts import Order, Volume
+from agents.volumes.jobs import Tell
+
+SEAL: Final = "seal.json"
+USED: Final = "used"
+ASIDE: Final = "before-vigil"
+
+
+def root_of(name: str) -> Path:
+    return records.RUN / "mounts" / name
+
+
+def stored(name: str, folder: str) -> Path:
+    """Return where a volume has a folder."""
+    return root_of(name) / f"{Path(folder).name[:40]}-{hashlib.sha256(os.fsencode(folder)).hexdigest()[:8]}"
+
+
+def seal_of(name: str) -> dict[str, dict[str, int]]:
+    """Return the "folders", "users" and "groups" of a mounted volume; nothing if it has no complete copy."""
+    with suppress(FileNotFoundError):
+        return dict(json.loads((root_of(name) / SEAL).read_bytes()))
+    return {}
+
+
+def mark_used(name: str) -> None:
+    """Note on the volume, and on this node, that the service's data are there."""
+    if not (root_of(name) / USED).exists():
+        records.write(root_of(name) / USED, "")
+    if (record := records.find(name)) and not record.used:
+        records.save(replace(record, used=True))
+
+
+def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
+    root = _enter(order.name)
+    if (root / USED).exists():
+        raise Obstacle(f"the volume {order.name} has been in use, so it is not overwritten")
+    records.delete(root / SEAL)
+    _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
+    if last:
+        tops = [stored(order.name, each) for each in order.folders]
+        ids = {(each.st_uid, each.st_gid) for top in tops for _, each in copying.walk(top)}
+        ids |= {(top.stat().st_uid, top.stat().st_gid) for top in tops}
+        table = owners.names({user for user, _ in ids}, {group for _, group in ids})
+        for kind, more in _accounts(order.units).items():
+            table[kind].update(more)
+        records.write(root / SEAL, json.dumps({"folders": dict.fromkeys(order.folders, 1), **table}))
+
+
+def copy_out(order: Order, tell: Tell, *, last: bool) -> None:
+    _enter(order.name)
+    record = replace(records.need(order.name), returned={})
+    records.save(record)
+    if last:
+        _refuse_writers([Path(each) for each in order.folders])
+    copies = {each: _returning(record.volume, each) for each in order.folders}
+    _copy(order.name, {stored(order.name, each): copy for each, copy in copies.items()}, tell, last=last)
+    if last:
+        records.save(replace(record, returned={each: copy.stat().st_ino for each, copy in copies.items()}))
+
+
+def drop_copies(order: Order) -> None:
+    """Delete the copies of a `crm unprotect` that is given up. The volume has to serve here."""
+    record = records.need(order.name)
+    if set(order.folders) <= set(mounts.points(record.volume.device)):
+        records.save(replace(record, returned={}))
+        run("rm", "-rf", "--one-file-system", "--", *(_returning(record.volume, each) for each in order.folders))
+
+
+def put_back(name: str) -> None:
+    """Let the copies of `copy_out` take the places of their folders."""
+    record = records.need(name)
+    if not record.returned:
+        raise Obstacle(f"it has no complete copy of the volume {name}")
+    for text, inode in record.returned.items():
+        folder, copy = Path(text), _returning(record.volume, text)
+        if aside.is_mount_point(folder):
+            raise Obstacle(f"{folder} is still mounted")
+        if copy.exists() and copy.stat().st_ino == inode:
+            set_aside(folder)
+            copy.rename(folder)
+            records.flush(folder.parent)
+        if not folder.exists() or folder.stat().st_ino != inode:
+            raise Obstacle(f"{copy} is gone. The data are still in {record.volume.store}")
+
+
+def set_aside(folder: Path, like: Path | None = None) -> Path | None:
+    """Leave an empty folder at a place. Return the new name of what was there. `like`: gives owner and mode."""
+    if folder.is_symlink() or aside.is_mount_point(folder):
+        raise Obstacle(f"{folder} is a link or a mount point; expected a plain folder")
+    kept = None
+    if folder.exists() and any(folder.iterdir()):
+        kept = folder.rename(aside.new_folder(folder, f"{ASIDE}.{time.strftime('%Y%m%d.%H%M%S')}"))
+    if not folder.exists():
+        folder.mkdir(parents=True)
+        if model := kept or like:
+            found = model.stat()
+            os.chown(folder, found.st_uid, found.st_gid)
+            folder.chmod(stat.S_IMODE(found.st_mode))
+        records.flush(folder.parent)
+    return kept
+
+
+def kept_beside(folders: Sequence[str]) -> list[str]:
+    """Return what has been set aside."""
+    places = map(Path, folders)
+    return sorted(str(each) for place in places for each in place.parent.glob(f"{glob.escape(place.name)}.{ASIDE}.*"))
+
+
+def _returning(volume: Volume, folder: str) -> Path:
+    return Path(f"{folder}.from-vigil.{volume.id}")
+
+
+def _enter(name: str) -> Path:
+    """Stand in the mounted volume. It cannot be unmounted then, unless the agent ends this process."""
+    with suppress(FileNotFoundError):
+        os.chdir(root_of(name))
+        if Path().stat().st_dev != records.RUN.stat().st_dev:
+            return root_of(name)
+    raise Obstacle(f"the volume {name} is not mounted here")
+
+
+def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None:
+    notes, equal = records.RUN / f"{name}.equal", {}
+    if last:
+        _refuse_writers(list(pairs))
+        with suppress(FileNotFoundError):
+            equal = json.loads(notes.read_bytes())
+    notes.unlink(missing_ok=True)
+    for source, target in pairs.items():
+        if not source.is_dir() or target.is_symlink():
+            raise Obstacle(f"expected the folders {source} and {target}")
+        target.mkdir(0o700, exist_ok=True)
+        if last:
+            copying.last_pass(source, target, equal.get(str(source), {}), tell)
+        else:
+            equal[str(source)] = copying.first_pass(source, target, tell)
+    if not last:
+        records.write(notes, json.dumps(equal), 0o600)
+
+
+def _refuse_writers(folders: Sequence[Path]) -> None:
+    for text in mounts.writers(folders):
+        raise Obstacle(f"{text}; stop it, or protect its unit with the service")
+
+
+def _accounts(names: Sequence[str]) -> dict[str, dict[str, int]]:
+    """Return the accounts of units. They may own no file yet."""
+    shown = [each for each in map(units.show, names) if each.get("DynamicUser") != "yes"]
+    users = [each.get("User", "") for each in shown]
+    return owners.here({"users": users, "groups": [*users, *(each.get("Group", "") for each in shown)]})

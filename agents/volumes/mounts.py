@@ -1,0 +1,119 @@
+"""Finds the mounts of a device and the processes that use them, and frees the device.
+
+A failed stop gets the node fenced. So `release` ends whatever holds the file system: a shell that stands in a folder,
+a backup, or a process with its own copy of the mount.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import stat
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+GRACE_S: Final = 3
+"""Time between the request to end and the kill."""
+_PROC: Final = Path("/proc")
+
+
+def table(process: Path = _PROC / "self") -> list[tuple[str, str]]:
+    """Return the device number, such as 147:0, and the mount point of each mount (proc_pid_mountinfo(5))."""
+    rows = (line.split(b" ") for line in (process / "mountinfo").read_bytes().splitlines())
+    return [
+        (row[2].decode(), os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), row[4])))
+        for row in rows
+    ]
+
+
+def points(device: str, process: Path = _PROC / "self") -> list[str]:
+    try:
+        number = Path(device).stat().st_rdev
+    except FileNotFoundError:
+        return []
+    return [point for each, point in table(process) if each == f"{os.major(number)}:{os.minor(number)}"]
+
+
+def is_held(device: str) -> bool:
+    """Return whether the file system is alive, also after a lazy unmount or in another namespace."""
+    return Path("/sys/fs/ext4", Path(device).resolve().name).exists()
+
+
+def release(device: str, log: Callable[[str], object]) -> None:
+    """Unmount a device everywhere. This goes on until it is done, so the caller needs a time limit."""
+    began, asked = time.monotonic(), set()
+    while is_held(device):
+        for point in reversed(points(device)):
+            subprocess.run(("umount", "--", point), capture_output=True, check=False)
+        if not is_held(device):
+            return
+        is_late = time.monotonic() > began + GRACE_S
+        for process in _holders(device, anywhere=is_late):
+            with suppress(OSError):
+                if process not in asked:
+                    asked.add(process)
+                    log(f"ending {_name(process)}, which uses the volume")
+                # An interactive shell ignores SIGTERM.
+                for number in (signal.SIGKILL,) if is_late else (signal.SIGTERM, signal.SIGHUP):
+                    os.kill(int(process.name), number)
+        time.sleep(0.5)
+
+
+def writers(folders: Sequence[Path]) -> Iterator[str]:
+    """Yield a sentence for each process that has a file in these folders open for writing."""
+    for process in _processes():
+        with suppress(OSError):
+            opened = [each for each in (process / "fd").iterdir() if _mode(each) & stat.S_IWUSR]
+            shared = [process / "map_files" / _range(row[0]) for row in _maps(process) if row[1][1::2] == "ws"]
+            for folder in folders:
+                if any(_leads_to(each, [str(folder)], folder.stat().st_dev) for each in (*opened, *shared)):
+                    yield f"{_name(process)} still writes in {folder}"
+
+
+def _holders(device: str, *, anywhere: bool) -> Iterator[Path]:
+    """Yield the users of a device's mounts. `anywhere`: if there are none, those of hidden or foreign mounts."""
+    number, places = Path(device).stat().st_rdev, points(device)
+    hidden = anywhere and not places
+    for process in _processes():
+        with suppress(OSError):
+            links = [*(process / each for each in ("cwd", "root", "exe")), *(process / "fd").iterdir()]
+            if (
+                any(_leads_to(each, ["/"] if hidden else places, number) for each in links)
+                or any(row[3] == f"{os.major(number):02x}:{os.minor(number):02x}" for row in _maps(process))
+                or (hidden and points(device, process))
+            ):
+                yield process
+
+
+def _leads_to(link: Path, folders: Sequence[str], device: int) -> bool:
+    # The name comes first, because a look at a file of a dead NFS server would hang.
+    with suppress(OSError):
+        return any(map(link.readlink().is_relative_to, folders)) and link.stat().st_dev == device
+    return False
+
+
+def _processes() -> Iterator[Path]:
+    return (each for each in _PROC.glob("[0-9]*") if int(each.name) not in (1, os.getpid()))
+
+
+def _maps(process: Path) -> list[list[str]]:
+    return [line.decode("latin-1").split(" ", 4) for line in (process / "maps").read_bytes().splitlines()]
+
+
+def _range(text: str) -> str:
+    return "-".join(each.lstrip("0") for each in text.split("-"))
+
+
+def _mode(link: Path) -> int:
+    with suppress(OSError):
+        return link.lstat().st_mode
+    return 0
+
+
+def _name(process: Path) -> str:
+    return f"{(process / 'comm').read_text(errors='replace').strip()} (process {process.name})"

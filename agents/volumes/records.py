@@ -1,0 +1,104 @@
+"""What this node has made for each volume. A record is on the disk before the change that it announces."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from enum import StrEnum
+from pathlib import Path
+
+from agents.application.facts import known
+from agents.preparation.job import Obstacle
+from agents.volumes import facts
+from agents.volumes.facts import Volume
+
+HOME = Path(facts.HOME)
+SYSTEMD = Path("/etc/systemd/system")
+DRBD = Path("/etc/drbd.d")
+RUN = Path("/run/vigil-volumes")
+
+
+class Stage(StrEnum):
+    BEGUN = "begun"
+    ZEROED = "zeroed"
+    """From now on, a signature of DRBD on the disk is this volume's."""
+    MADE = "made"
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    volume: Volume
+    stage: str = Stage.BEGUN
+    units: Sequence[str] = ()
+    """Those that may have the guard."""
+    used: bool = False
+    """This node has mounted the volume at its folders."""
+    returned: Mapping[str, int] = field(default_factory=dict)
+    """The inode of the complete copy that `crm unprotect` has made of each folder."""
+
+
+def find(name: str) -> Record | None:
+    try:
+        stored = json.loads((HOME / f"{name}.json").read_bytes())
+    except FileNotFoundError:
+        return None
+    record: Record = known(Record, {**stored, "volume": known(Volume, stored["volume"])})
+    return record
+
+
+def need(name: str) -> Record:
+    if (record := find(name)) is None:
+        raise Obstacle(f"it has no record of the volume {name} in {HOME}")
+    return record
+
+
+def every() -> list[Record]:
+    return [record for each in sorted(HOME.glob("*.json")) if (record := find(each.stem))]
+
+
+def save(record: Record) -> None:
+    HOME.mkdir(0o700, exist_ok=True)
+    flush(HOME.parent)
+    write(HOME / f"{record.volume.name}.json", json.dumps(asdict(record)), 0o600)
+
+
+def drop(name: str) -> None:
+    delete(HOME / f"{name}.json")
+
+
+def resource_file(volume: Volume) -> Path:
+    return DRBD / f"{volume.resource}.res"
+
+
+def guard_file(unit: str) -> Path:
+    return SYSTEMD / f"{unit}.d" / "vigil-data.conf"
+
+
+def write(path: Path, text: str, mode: int = 0o644) -> None:
+    """Replace a file in one step that survives a power cut."""
+    if not path.parent.exists():
+        path.parent.mkdir()
+        flush(path.parent.parent)
+    new = path.with_name(f".{path.name}.new")
+    with os.fdopen(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "w", encoding="utf-8") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    new.replace(path)
+    flush(path.parent)
+
+
+def delete(path: Path) -> None:
+    if os.path.lexists(path):
+        path.unlink()
+        flush(path.parent)
+
+
+def flush(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
