@@ -81,11 +81,11 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
         _PREEMPT_DELAY,
     ),
     "0.5.0": (
+        *_agents("Volume"),
         *_members("meta", "settings-test"),
         *_members("ocf:vigil:ServiceCheck", "maintenance_time"),
         _LEAVE_UNFIT_NODE,
     ),
-    "0.5.0": (*_agents("Volume"),),
 }
 SINCE: Final[Mapping[str, str]] = {feature: release for release, added in _ADDED.items() for feature in added}
 """The first release of each feature. A parameter without a row is as old as its agent."""

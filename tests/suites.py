@@ -63,6 +63,7 @@ _ROWS = {
     "databases folders": "agents/replicated",
     "folders applications": "agents/folders",
     "hosting": "agents/guests",
+    "storage": "agents/volumes crm/protect/data",
     "recipes": "agents/director agents/routing agents/vrrp crm/keepalived crm/metrics",
     "packages debian-13 dist": "install crm/installation pyproject.toml setup.py constraints.txt",
     "packages storage debian-13 dist": "install/system",

@@ -9,6 +9,7 @@ from agents.conditions.client import public_checks
 from agents.secrecy import covered
 from crm.cib.settings import Reader
 from crm.protect import nodes, obstacles, ports
+from crm.protect.data.resources import of_service
 from crm.protect.folders.resources import mirror_of
 from crm.protect.service import Service, allowed
 from crm.rehearsal.question import of_cluster
@@ -141,7 +142,7 @@ def _remaining(
     yield from obstacles.hazards(found, units, units, design.ip)
     yield from obstacles.differences(hosts, units)
     yield from unwatched(list(found.machines[home].units.values()), again, checked=bool(design.checks))
-    if not service.others and mirror_of(state.cib, design.name) is None:
+    if not service.others and mirror_of(state.cib, design.name) is None and not of_service(state.cib, design.name):
         yield f"Files are not copied to the other nodes:  {again} --folder PATH"
     if state.cib.find("configuration/alerts/alert") is None:
         yield "Nobody is told about a failure:  crm alert add URL"

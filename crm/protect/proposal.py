@@ -7,6 +7,7 @@ the wish is carried out as it was typed.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -25,7 +26,9 @@ from crm.api.errors import ApiError
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy.reasons.words import listed
-from crm.protect import nodes, obstacles, taking
+from crm.protect import nodes, obstacles
+from crm.protect.data import taking
+from crm.protect.data.wish import DataWish
 from crm.protect.service import Service, allowed, services
 from crm.protect.wish import Wish
 from crm.verbs import catching_up
@@ -40,6 +43,7 @@ if TYPE_CHECKING:
     from crm.editing.configuration import Configuration
     from crm.verbs.target import Target
 
+_NO_DATA: Final = DataWish()
 OPTION: Final = "--as-proposed"
 MAX_NAMED: Final = 6
 MAX_STEPS: Final = 3
@@ -62,23 +66,25 @@ class Proposal:
     names_store: bool = False
 
 
-def plan(target: Target, configuration: Configuration, wish: Wish, *, accepted: bool = False) -> Work:
+def plan(
+    target: Target, configuration: Configuration, wish: Wish, data: DataWish = _NO_DATA, *, accepted: bool = False
+) -> Work:
     """Plan `crm protect` for units. `accepted`: carry out the proposal, and not just the wish."""
     try:
-        proposal = propose(target, configuration.base, wish)
+        proposal = propose(target, configuration.base, wish, data.folders)
     except (ApiError, WizardError) as error:
         if accepted:
             raise
         unknown = f"Vigil could not look for state that does not follow: {getattr(error, 'message', error)}"
-        return _with(taking.plan(target, configuration, wish), Proposal(wish, left=(unknown,)))
+        return _with(taking.plan(target, configuration, wish, data), Proposal(wish, left=(unknown,)))
     if accepted or not proposal.gaps:
-        work = _with(taking.plan(target, configuration, proposal.wish if accepted else wish), proposal)
+        work = _with(taking.plan(target, configuration, proposal.wish if accepted else wish, data), proposal)
         facts = (*proposal.facts, f"The command is:  {covered(work.line)}") if proposal.gaps else proposal.facts
         return replace(work, facts=facts, doubt="" if proposal.names_store else work.doubt)
-    line = covered(proposal.wish.line)
+    line = covered(f"{proposal.wish.line} {shlex.join(data.words)}".rstrip())
     gap = f"{listed(proposal.gaps, MAX_NAMED)} will not follow. Repeat the command with {OPTION}, or type:  {line}"
-    work = _with(taking.plan(target, configuration, wish), replace(proposal, left=(gap, *proposal.left)))
-    return replace(work, facts=proposal.facts, offer=Offer(line, partial(plan, wish=wish, accepted=True)))
+    work = _with(taking.plan(target, configuration, wish, data), replace(proposal, left=(gap, *proposal.left)))
+    return replace(work, facts=proposal.facts, offer=Offer(line, partial(plan, wish=wish, data=data, accepted=True)))
 
 
 def _with(work: Work, proposal: Proposal) -> Work:
@@ -108,8 +114,8 @@ def _unchecked(target: Target, name: str) -> str:
     return ""
 
 
-def propose(target: Target, cib: _Element, wish: Wish) -> Proposal:
-    """Ask the nodes. Raise ApiError or WizardError if one of them cannot answer."""
+def propose(target: Target, cib: _Element, wish: Wish, mounted: Sequence[str] = ()) -> Proposal:
+    """Ask the nodes. `mounted`: the folders of a new volume. Raise ApiError or WizardError if a node cannot answer."""
     known_services, state = services(cib), state_in(cib)
     own = [each for each in known_services if _is_meant(each, wish)]
     names = {unit_name(name) for each in own for name in (each.name, *each.members)}
@@ -121,7 +127,8 @@ def propose(target: Target, cib: _Element, wish: Wish) -> Proposal:
     online = [each for each in online if each.lower() in map(str.lower, wish.nodes or (each,))]
     if not (units and online) or any(each.is_cloned for each in own):
         return Proposal(wish)
-    ask = partial(_ask, target, followed=[each for each in _followed(cib) if each not in wish.folders.removed])
+    followed = [each for each in (*_followed(cib), *mounted) if each not in wish.folders.removed]
+    ask = partial(_ask, target, followed=followed)
     found = {node: ask(node, units) for node in online}
     home = max(found, key=lambda node: _claim(found[node]))
     companions: list[str] = []

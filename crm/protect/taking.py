@@ -64,6 +64,7 @@ class Takeover:
     """The address, unless a resource sets it already."""
     replaces_ip: bool
     files: folders.Arrangement | None = None
+    mounted: Sequence[str] = ()
 
     @property
     def reserves(self) -> bool:
@@ -75,6 +76,8 @@ class Takeover:
 
     def copies(self, lack: Obstacle) -> bool:
         """Return whether the mirror brings a missing path to its node."""
+        if any(f"{lack.path}/".startswith(f"{each}/") for each in self.mounted):
+            return True
         files = self.files
         return files is not None and lack.node != (files.chosen or self.home) and files.scope.has(lack.path)
 
@@ -158,10 +161,11 @@ class Takeover:
         return staying(cib, (each for unit, each in units_of(cib).items() if unit in self.new_units))
 
 
-def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
+def plan(target: Target, configuration: Configuration, wish: Wish, mounted: Sequence[str] = ()) -> Work:
     """Check all nodes, and write the service into `configuration`. Raise WizardError with all problems.
 
     The status section of `configuration` gets what the probes will find, so that a review shows the true steps.
+    `mounted`: the folders that a volume brings to each node.
     """
     cib, state = configuration.base, state_in(configuration.base)
     if existing := _only_ties(cib, wish):
@@ -193,7 +197,7 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
     problems = [
         f"there is no node {node}; there are {', '.join(members)}" for node in wish.nodes if node not in members
     ]
-    problems += _problems(target, state, takeover, hosts, present)
+    problems += _problems(target, state, replace(takeover, mounted=mounted), hosts, present)
     if problems:
         raise refusal(name, dict.fromkeys((*problems, *databases.hints(takeover.new_units, ip))))
     if takeover.files:

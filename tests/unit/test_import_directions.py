@@ -67,6 +67,11 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.application.facts", "agents.folders"),
         *("agents.preparation", "agents.preparation.job"),
     },
+    "agents.volumes.facts": {"agents.application.facts"},
+    "agents.volumes": {
+        *("agents", "agents.application", "agents.application.facts", "agents.preparation", "agents.preparation.job"),
+        *("agents.replicated", "agents.syscalls", "agents.volumes.facts"),
+    },
     "agents.preparation.job": set(),
     "agents.preparation": {
         "agents.mariadb",
@@ -166,7 +171,7 @@ ALLOWED: dict[str, set[str]] = {
         *("crm.cib", "crm.controller", "crm.daemon", "crm.executor"),
         *("agents", "messaging"),
     },
-    "crm.node_steps": {"agents", "agents.application.facts", "crm.api"},
+    "crm.node_steps": {"agents", "agents.application.facts", "agents.volumes.facts", "crm.api"},
     "crm.daemon": {
         *("crm.conditions", "crm.fitness", "crm.health"),
         "crm.node_steps",
@@ -236,7 +241,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
     "crm.work": {"agents", "crm.api", "crm.cib", "crm.editing", "crm.verbs"},
     "crm.protect": {
-        "crm.work",
+        *("agents.replicated", "agents.volumes.facts", "crm.work"),
         *("agents.folders", "agents.folders.words", "agents.replicated.record"),
         *("agents", "agents.application.facts", "agents.durations", "crm.api", "crm.cib", "crm.editing"),
         *("crm.editing.review", "crm.policy", "crm.rehearsal", "crm.verbs", "crm.wizards"),
@@ -269,7 +274,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations"),
     },
     "crm.node_checks": {
-        *("agents", "agents.dataclass_cache", "messaging"),
+        *("agents", "agents.dataclass_cache", "agents.volumes", "messaging"),
         *("crm.api", "crm.cib", "crm.config", "crm.fence_setup", "crm.verbs"),
     },
     "crm.installation": {"agents", "crm.warm"},

@@ -10,8 +10,8 @@ from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.editing.configuration import Configuration
 from crm.protect import proposal
+from crm.protect.data import giving
 from crm.protect.folders.wish import FolderWish
-from crm.protect.guests import giving
 from crm.protect.guests.resources import guests
 from crm.protect.service import services
 from crm.protect.wish import Wish

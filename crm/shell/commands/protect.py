@@ -12,6 +12,7 @@ from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 
 if TYPE_CHECKING:
+    from crm.protect.data.wish import DataWish
     from crm.protect.guests.wish import GuestWish
     from crm.protect.wish import Wish
 
@@ -41,6 +42,13 @@ _Folders = Annotated[
 _NoFolders = Annotated[_Words, typer.Option("--no-folder", metavar="PATH", help="No longer copy it. Repeatable.")]
 _Exclude = Annotated[_Words, typer.Option("--exclude", metavar="PATTERN", help="Do not copy such files. Repeatable.")]
 _Source = Annotated[str, typer.Option("--source", metavar="NODE", help="The node whose files count.")]
+_Data = Annotated[
+    _Words, typer.Option("--data", metavar="FOLDER", help="Move it onto DRBD: no flushed write is lost. Repeatable.")
+]
+_DataSize = Annotated[str, typer.Option("--data-size", metavar="SIZE", help="The size of that volume, such as 20G.")]
+_DataDevice = Annotated[
+    _Words, typer.Option("--data-device", metavar="[NODE=]DEVICE", help="An empty device for it. Repeatable.")
+]
 _ReloadOn = Annotated[
     _Words, typer.Option("--reload-on", metavar="PATH", help="Reload the service when this changes. Repeatable.")
 ]
@@ -103,6 +111,9 @@ def protect(
     no_needs: _NoNeeds = None,
     as_proposed: _AsProposed = False,
     test: _Test = None,
+    data: _Data = None,
+    data_size: _DataSize = "",
+    data_device: _DataDevice = None,
 ) -> None:
     """Keep systemd units, a virtual machine or a container running.
 
@@ -113,6 +124,7 @@ def protect(
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
     from agents.guests.facts import CONTAINER, MACHINE
+    from crm.protect.data.wish import DataWish
     from crm.protect.folders.wish import FolderWish
     from crm.protect.guests.wish import GuestWish
     from crm.protect.wish import NeedsWish, Wish
@@ -122,10 +134,13 @@ def protect(
         (ip and len(ip) > 1, _TWO_ADDRESSES),
         (sum(map(bool, (units, vm, container))) != 1, "expected either units, or --vm NAME, or --container NAME"),
     )
+    stored = DataWish.of(data or (), data_size, data_device or (), source)
+    source = "" if data and not folders else source
     files = FolderWish.of(folders or (), no_folders or (), exclude or (), reload_on or (), reload_with, source)
     options = _pairs(publish=publish, volume=volume, env=env)
     _refuse(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
+        (data and not units, "--data is only for units"),
         ((checks or no_check or name) and not units, "--check, --no-check and --name are only for units"),
         ((as_proposed or test is not None) and not units, "--as-proposed and --test are only for units"),
         ((image or options) and not container, "--image, --publish, --volume and --env need --container"),
@@ -139,7 +154,7 @@ def protect(
         if units
         else GuestWish(agent, vm or container, places, live, address, image, options, needed)
     )
-    _fulfil(context, wish, as_json=as_json, accepted=as_proposed)
+    _fulfil(context, wish, stored, as_json=as_json, accepted=as_proposed)
 
 
 def _refuse(*mistakes: tuple[object, str]) -> None:
@@ -153,14 +168,14 @@ def _pairs(**options: _Words) -> tuple[tuple[str, str], ...]:
     return tuple((option, value) for option, values in options.items() for value in values or ())
 
 
-def _fulfil(context: typer.Context, wish: Wish | GuestWish, *, as_json: bool, accepted: bool) -> None:
+def _fulfil(context: typer.Context, wish: Wish | GuestWish, data: DataWish, *, as_json: bool, accepted: bool) -> None:
     from crm.protect import proposal
     from crm.protect.guests import taking as guests
     from crm.protect.wish import Wish
     from crm.shell.working import Dialog, carry_out
 
     plan = (
-        partial(proposal.plan, wish=wish, accepted=accepted)
+        partial(proposal.plan, wish=wish, data=data, accepted=accepted)
         if isinstance(wish, Wish)
         else partial(guests.plan, wish=wish)
     )
