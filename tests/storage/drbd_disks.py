@@ -16,7 +16,7 @@ def mirrored(rig: Rig) -> None:
 
 def is_banned(rig: Rig, node: str) -> bool:
     """Return whether the CIB on this node has the handler's constraint."""
-    return BAN in rig.run(node, "/usr/bin/cibadmin -Q -o constraints")
+    return "drbd-fence-by-handler" in rig.run(node, "/usr/bin/cibadmin -Q -o constraints")
 
 
 def wait_for_resync(rig: Rig) -> None:

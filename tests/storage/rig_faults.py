@@ -45,4 +45,4 @@ def assert_kept(rig: Rig, node: str, file: str, writes: Sequence[recording.Write
 
 def assert_clean(rig: Rig, node: str, folder: str) -> None:
     """Check a mounted ext4. While it is frozen, its device is as after an unmount."""
-    rig.run(node, f"fsfreeze -f {folder} && e2fsck -fn $(findmnt -no SOURCE {folder}) && fsfreeze -u {folder}")
+    rig.run(node, f"fsfreeze -f {folder} && e2fsck -fn $(findmnt -vno SOURCE {folder}) && fsfreeze -u {folder}")

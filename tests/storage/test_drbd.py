@@ -5,18 +5,16 @@ from __future__ import annotations
 import contextlib
 import json
 import re
-import socket
-import threading
-from collections.abc import Iterator
 
 import pytest
-import recording
+import rig_client
 from drbd_disks import BAN, is_banned, mirrored, wait_for_resync
 from rig import DISK_BYTES, NODES, REPLICATION, Rig, until
-from rig_faults import assert_clean, assert_kept, bring_back, cut_links, cut_power, other
+from rig_client import Client
+from rig_faults import bring_back, cut_links, cut_power, other
 from rig_image import call
-from rig_recipes import ADDRESS, NAMES, commands, configure_slowly
-from rig_stages import MARKS, booted, clustered, machines, settle
+from rig_recipes import NAMES, commands, configure_slowly
+from rig_stages import MARKS, booted, clustered, settle
 
 pytestmark = [pytest.mark.extended, *MARKS]
 
@@ -25,56 +23,8 @@ def serving(rig: Rig) -> None:
     configure_slowly(rig, commands("drbd.md", "Configure the cluster", NAMES | {"myapp": "rows"}))
 
 
-class Client:
-    """A store of `recording`: the service `rows`, behind the cluster's address."""
-
-    def __init__(self, rig: Rig) -> None:
-        self.rig = rig
-        self.writes: list[recording.Write] = []
-        self._connection: socket.socket | None = None
-
-    def write(self, key: str) -> str:
-        try:
-            self._connection = self._connection or self.rig.connect(ADDRESS, 7001, 10)
-            self._connection.sendall(f" {key}\n".encode())
-            if not (answer := self._connection.recv(100)):
-                raise ConnectionResetError
-        except OSError:
-            self.close()
-            raise
-        return answer.decode().strip()
-
-    def close(self) -> None:
-        if self._connection is not None:
-            self._connection.close()
-        self._connection = None
-
-    def server(self) -> str:
-        """Wait for some more acknowledgements, and return their node. It must have all earlier writes."""
-        before = len(self.writes)
-        node = until(lambda: recording.acknowledged(self.writes[before:])[4:], "the service takes writes")[-1].by
-        assert_kept(self.rig, node, "/srv/data/rows", self.writes)
-        return node
-
-
-@contextlib.contextmanager
-def written() -> Iterator[tuple[Rig, Client]]:
-    """Yield a running service with its client. At the end it must serve, with all writes and a clean file system."""
-    with machines(booted, clustered, mirrored, serving) as rig:
-        client, stop = Client(rig), threading.Event()
-
-        def write() -> None:
-            for each in recording.record(client, "a", stop, 0.5):
-                client.writes.append(each)
-
-        thread = threading.Thread(target=write)
-        thread.start()
-        try:
-            yield rig, client
-            assert_clean(rig, client.server(), "/srv/data")
-        finally:
-            stop.set()
-            thread.join()
+def written() -> contextlib.AbstractContextManager[tuple[Rig, Client]]:
+    return rig_client.written(booted, clustered, mirrored, serving)
 
 
 def standby(rig: Rig, node: str) -> dict[str, object]:
