@@ -7,15 +7,18 @@ services on one network, again and again. Its calls block, so they belong in a t
 from __future__ import annotations
 
 import contextlib
+import fcntl
+import os
 import select
 import socket
+import struct
 import time
 from collections.abc import Collection
 from enum import Enum, auto
 from typing import Final
 
 from messaging import segment, witnesses
-from messaging.witness_probe import has_carrier, kernel_tables, kernel_text
+from messaging.witness_probe import kernel_tables
 from messaging.witnesses import Tables, Witness
 
 REPEATS: Final = 4
@@ -23,8 +26,10 @@ WAIT_S: Final = 0.2
 """Time for the answer to each repetition of the question."""
 CHOOSE_EVERY: Final = 10
 """The witnesses are chosen again at every so many checks, and after each silence."""
-_ETHERNET: Final = "1"
-_IFF_NOARP: Final = 0x80
+_ETHERNET: Final = 1
+_IFF_RUNNING, _IFF_NOARP = 0x40, 0x80
+_SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927
+_REQUEST: Final = struct.Struct("16sH22x")
 
 
 class Reach(Enum):
@@ -59,7 +64,7 @@ class InterfaceProbe:
 
     def ask(self, members: Collection[str], resources: Collection[str]) -> Reach:
         """Check the interface once. `members` and `resources` are addresses, as in `witnesses.choose`."""
-        if not has_carrier(self._interface):
+        if not _asked(self._interface, _SIOCGIFFLAGS) & _IFF_RUNNING:
             self._checks_left = 0
             return Reach.DOWN
         if not self._checks_left:
@@ -128,8 +133,14 @@ def _collect(sockets: select.poll, askers: Collection[segment.Asker], wanted: se
 
 def _has_neighbours(interface: str) -> bool:
     """Return False for a tunnel and the like, where nobody answers such questions."""
-    kind, flags = (kernel_text(f"/sys/class/net/{interface}/{name}").strip() for name in ("type", "flags"))
-    return kind == _ETHERNET and not int(flags or "0", 16) & _IFF_NOARP
+    return _asked(interface, _SIOCGIFHWADDR) == _ETHERNET and not _asked(interface, _SIOCGIFFLAGS) & _IFF_NOARP
+
+
+def _asked(interface: str, question: int) -> int:
+    """Return the flags or the type of an interface; 0 if it is gone. /sys may show another network namespace."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as any_socket, contextlib.suppress(OSError):
+        return int(_REQUEST.unpack(fcntl.ioctl(any_socket, question, _REQUEST.pack(os.fsencode(interface), 0)))[1])
+    return 0
 
 
 def _is_own(address: str) -> bool:
