@@ -251,6 +251,18 @@ def test_a_service_that_stays_without_a_carrier_is_an_error_and_why_names_it():
     assert f"On {site.home}, it is broken" in " ".join(answer(site.cib, site.now, "db-copies").lines())
 
 
+def test_the_advice_for_a_service_that_was_switched_off_lets_it_leave():
+    site = Site("protect")
+    nvpairs.put(site.cib, site.cib.find(".//group"), nvpairs.META, OPTION, "false")
+    site.suffer(site.home)
+    assert site.stays()
+    advice = site.findings("node-unfit")[0].remedy.splitlines()[-1]
+    assert f"crm resource meta shop set {OPTION} true" in advice
+    nvpairs.put(site.cib, site.cib.find(".//group"), nvpairs.META, OPTION, "true")
+    site.serve("the advice")
+    assert site.place() == site.spare
+
+
 @pytest.mark.parametrize("name", ["protect --folder", "protect --container", "postgresql", "redis"])
 def test_one_command_renews_the_service_of_an_earlier_release_and_restarts_nothing(name):
     site = Site(name)

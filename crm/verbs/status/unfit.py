@@ -70,8 +70,14 @@ def _of_fault(node: Node, fault: Fault, users: Sequence[Service]) -> Finding:
 def _effect(node: Node, fault: Fault, here: Sequence[Service]) -> tuple[str, Remedy]:
     """Return what becomes of the services that run on the node, and what a person can do about that."""
     if staying := [each for each in here if not each.leaves_unfit_nodes]:
-        step = Step("To let such services leave", RenewDefaults(tuple(each.name for each in staying[:MAX_NAMED])))
-        return f"The cluster leaves {_names(staying)} there, because {OPTION} is not set.", step
+        leaves = (leaf for each in staying for top in each.tops for leaf in top.leaves())
+        names, is_off = tuple(each.name for each in staying[:MAX_NAMED]), any(OPTION in leaf.meta for leaf in leaves)
+        switch = f"crm resource meta {names[0]} set {OPTION} true"
+        step = Step("To let such services leave", switch if is_off else RenewDefaults(names))
+        return (
+            f"The cluster leaves {_names(staying)} there, because {OPTION} is {'off' if is_off else 'not set'}.",
+            step,
+        )
     if node.maintenance or not any(leaf.managed for each in here for top in each.tops for leaf in top.leaves()):
         return f"The cluster leaves {_names(here)} there, because of a maintenance.", why(here[0].name)
     if fault.blocks_stops and not fault.fit:
