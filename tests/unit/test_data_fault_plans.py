@@ -13,7 +13,7 @@ def test_a_seed_gives_the_same_valid_trials_with_all_steps(seed: int) -> None:
     assert {step.name for step in steps} <= plans.names_in(plans.PATTERNS)
     assert plans.count_faults(steps) in (50, 51)
     patterns = plans.PATTERNS + plans.ADMINISTERED + plans.QUORUM + plans.MARIADB + plans.BURDENED + plans.FOLDERS
-    steps = plans.parse(" ".join(plans.at_random(seed, 3, 250, patterns + plans.YEAR)), 3)
+    steps = plans.parse(" ".join(plans.at_random(seed, 3, 280, patterns + plans.YEAR + plans.HALF_DEAD)), 3)
     assert {step.form for step in steps} == plans.STEPS.keys() - {"all-clear"}
 
 

@@ -60,7 +60,7 @@ def sentences(known: Sequence[Spare], when: Callable[[int], str] | None = None, 
     ]
     if full or len(lines) <= MAX_LINES:
         return lines
-    return [*lines[:MAX_LINES], f"For the spares of {len(lines) - MAX_LINES} more services:  crm status --full"]
+    return [*lines[:MAX_LINES], Step(f"For the spares of {len(lines) - MAX_LINES} more services", "crm status --full")]
 
 
 def _moment(at_s: int) -> str:

@@ -4,7 +4,7 @@ import time
 from dataclasses import asdict
 
 import pytest
-from test_drill import Cluster
+from test_drill_course import Cluster
 
 from agents.application.facts import Address, Machine
 from crm.alone import work

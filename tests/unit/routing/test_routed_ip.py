@@ -21,7 +21,7 @@ from crm.verbs.resources import state_in
 from crm.verbs.status import routes
 from crm.verbs.status.model import as_notices
 from crm.wizards import plans, recipes
-from messaging.tiebreak.ping import checksum
+from messaging.links.echo import checksum
 
 START = """node 1: n1
 node 2: n2

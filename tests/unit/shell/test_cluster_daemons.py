@@ -17,7 +17,9 @@ from crm.shell.session import LiveSession, ShellError
 @pytest.fixture
 def process() -> Iterator[subprocess.Popen[bytes]]:
     """Run a process that looks like vigild, and ends when its input closes."""
-    with subprocess.Popen([sys.executable, "-c", "input()", "vigild"], stdin=subprocess.PIPE) as started:
+    command = [sys.executable, "-uc", "print(); input()", "vigild"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as started:
+        started.stdout.readline()  # Right after the exec, the kernel shows no command line yet.
         yield started
         started.kill()
 
