@@ -59,7 +59,7 @@ def after(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> S
 
 def _stuck(state: ClusterState) -> dict[str, str]:
     """Return the primitives of the services that stay on a node that cannot serve them, each with the reason."""
-    found = {}
+    found: dict[str, str] = {}
     for service in unfit_services.needing(state, unfit_services.faults_of(state)):
         for node, own in service.faults.items():
             fault = next((each for each in own if each.is_active and service.suffers_from(each, node)), None)
