@@ -27,6 +27,8 @@ from agents.replicated.account import Account, privileged
 from agents.sdk import AgentFailure
 
 LOOK_S: Final = 0.02
+REJOIN_S: Final = 3.0
+"""Time for a standby to connect over another link."""
 CLOSE_S: Final = 10.0
 """Time for the commits of a primary to end, or for a standby to apply its relay log, before a shutdown."""
 LOGINS: Final = 10
@@ -181,6 +183,7 @@ class Server:
                 os.kill(each, number)
 
     def _seal_primary(self, deadline: float) -> None:
+        self._await_confirmation(min(REJOIN_S, (deadline - time.monotonic()) / 2))
         while True:
             try:
                 self.session.query("SET GLOBAL read_only = 1")
@@ -191,6 +194,15 @@ class Server:
                     raise
                 self.session.end_clients()
         self.folder.note_life(self.folder.life._replace(promoted=False, sealed=self.look().applied))
+
+    def _await_confirmation(self, within_s: float) -> None:
+        """Let a standby end the commits that wait for it. It cannot connect while `read_only` waits for them."""
+        deadline, seen = time.monotonic() + within_s, self.look()
+        confirmed = seen.values["Rpl_semi_sync_master_yes_tx"]
+        while seen.is_on("Rpl_semi_sync_master_wait_sessions") and time.monotonic() < deadline:
+            time.sleep(LOOK_S)
+            if (seen := self.look()).values["Rpl_semi_sync_master_yes_tx"] != confirmed:
+                return
 
     def _seal_standby(self, deadline: float) -> None:
         self.session.query("STOP SLAVE IO_THREAD")
