@@ -51,8 +51,8 @@ class Members(Cluster):
         view = View(tuple(values), frozenset(values), group.record, version, reports, own, restored=restored)
         return view._replace(maintenance=group.maintenance)
 
-    def addresses(self) -> dict[str, str]:
-        return {name: node.address for name, node in self._group.nodes.items()}
+    def _hosts(self) -> dict[str, dict[int, str]]:
+        return {name: {0: node.address} for name, node in self._group.nodes.items()}
 
     def store(self, new: Record, view: View) -> None:
         if view.version != str(len(self._group.records)):
