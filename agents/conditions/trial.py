@@ -14,7 +14,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -59,7 +58,7 @@ class Test:
         account = pwd.getpwuid(int(self.user)) if self.user.isdecimal() else pwd.getpwnam(self.user or "root")
         changes = os.geteuid() == 0 and account.pw_uid != 0
         with (
-            tempfile.TemporaryFile() as output,
+            os.fdopen(os.memfd_create("test"), "w+b") as output,  # The disks may be full.
             subprocess.Popen(
                 self.words,
                 stdin=subprocess.DEVNULL,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
 import shlex
 import shutil
@@ -76,7 +77,8 @@ def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]
         libraries = set(re.findall(rb"[a-z][a-z0-9_]*\.so", table.read_bytes()))
     plugins = [f"--plugin-load-add={each.decode()}" for each in sorted(libraries)]
     words = [options.program("mariadbd"), *options.files, *plugins, "--help", "--verbose"]
-    with tempfile.TemporaryDirectory(prefix="vigil-test.") as folder:
+    in_memory = "/run" if os.access("/run", os.W_OK) else None  # A full disk is no fault of the settings.
+    with tempfile.TemporaryDirectory(prefix="vigil-test.", dir=in_memory) as folder:
         shutil.chown(folder, user)
         shown = shlex.join((*words, "--datadir=/tmp")) + " >/dev/null"
         apart = (f"--datadir={folder}", f"--aria-log-dir-path={folder}", "--skip-log-bin", "--skip-log-error")
