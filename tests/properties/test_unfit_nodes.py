@@ -231,7 +231,7 @@ def test_a_service_without_the_option_stays_and_gets_the_finding():
     assert site.stays()
     (found,) = site.findings("node-unfit")
     assert (found.node, found.condition, found.item, found.health) == (site.home, "network", "eth0", Health.DOWN)
-    assert f"{OPTION} is not set" in found.cause
+    assert f"{OPTION} is off" in found.cause
 
 
 def test_why_names_the_fault_after_the_service_has_left():
@@ -247,7 +247,7 @@ def test_why_names_the_fault_after_the_service_has_left():
 def test_a_service_that_stays_without_a_carrier_is_an_error_and_why_names_it():
     site = Site("postgresql")
     site.suffer(site.home, fit=())
-    assert [each.level for each in site.findings("node-unfit")] == [Level.ERROR]
+    assert [each.severity for each in site.findings("node-unfit")] == [Level.ERROR]
     assert f"On {site.home}, it is broken" in " ".join(answer(site.cib, site.now, "db-copies").lines())
 
 
