@@ -188,7 +188,7 @@ def _clone(cib: _Element, name: str) -> str:
 
 
 def _named_in(location: _Element) -> tuple[str, ...]:
-    if names := tuple(each.get("value", "") for each in location.iterfind("rule/expression")):
+    if names := tuple(expression.get("value", "") for expression in location.iterfind("rule/expression")):
         return names
     raise WizardError(f"the constraint {location.get('id')} names no node; see:  crm cib history")
 
