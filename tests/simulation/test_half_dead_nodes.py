@@ -55,10 +55,10 @@ def test_a_due_fencing_does_not_wait_for_a_start_on_its_target():
         target.missing.answers = {APPLICATION}
         set_role(run, "group", half_dead.LEAVING, "Started")
         world.run_for(5_000)
-        target.missing.programs = {"IPaddr"}
+        target.missing.answers = {APPLICATION, half_dead.STAYING}
         set_role(run, "primitive", half_dead.STAYING, "Stopped")
-        world.run_for(15_000)
-        target.missing.answers, target.missing.programs = set(), set()
+        world.run_for(170_000)  # The stop has timed out, and the start has not.
+        target.missing.answers = set()
         assert world.power.cuts
 
     outcome = play(story, configuration)

@@ -171,7 +171,7 @@ class HalfDeath:
     def _for_a_while(self, boxes: Sequence[Box], fault: str, lasts_ms: int, after_ms: int = 15_000) -> None:
         for value, rest_ms in ((True, lasts_ms), (False, after_ms)):
             for box in self._rng.sample(list(boxes), len(boxes)):
-                self.world.run_for(self._rng.randint(0, APART_MS // len(boxes)))
+                self.world.run_for(self._rng.randint(0, APART_MS // len(boxes) if len(boxes) > 1 else 0))
                 self.set(box, fault, value)
             self.world.run_for(rest_ms)
 
