@@ -348,3 +348,8 @@ def peer_ports() -> list[range]:
     """Return the default TCP ports that agents use only between the nodes."""
     claims = (claim for each in ROWS.values() for claim in each.claims if claim.kind is Kind.PEER_PORT)
     return [range(int(each.default), int(each.default) + each.span) for each in claims]
+
+
+def resource_of(volume: str) -> str:
+    """Return DRBD's name for a volume of `crm protect --data`."""
+    return f"vigil-{volume}"

@@ -38,7 +38,7 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         return Belongings()
     application = Application(unit, family, Notes(), lambda path: is_in(path, followed))
     state, unit = State(application, followed), units.with_udp(unit)
-    places = [replace(each, stores=stores.presumed(state.open_in(each.path))) for each in state.places()]
+    places = [_described(each, application, state) for each in state.places()]
     places += _written_settings(application, state)
     own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
     own += [each for each in (application.folder,) if each.count("/") > 1]
@@ -66,6 +66,11 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         installed=True,
         running=unit.running,
     )
+
+
+def _described(place: Place, application: Application, state: State) -> Place:
+    found = stores.presumed(state.open_in(place.path)) or [place.path] * (application.row.has_store and place.firm)
+    return replace(place, stores=found, is_file=os.path.isfile(place.path))
 
 
 def _written_settings(application: Application, state: State) -> Iterator[Place]:

@@ -126,6 +126,7 @@ class Place:
     """Whether it belongs to the application's user, and has none of its code."""
     has_code: bool = False
     stores: Sequence[str] = ()
+    is_file: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 
 class Program(NamedTuple):
-    """Each field is a list with blanks between its words."""
+    """Each text is a list with blanks between its words."""
 
     names: str
     """Those of its units and of its executable files."""
@@ -21,6 +21,8 @@ class Program(NamedTuple):
     own: str = ""
     """Folders that each node fills for itself."""
     companions: str = ""
+    has_store: bool = False
+    """It rewrites its state in place, but too seldom for a look to show that."""
 
 
 _ROWS: Final = (
@@ -34,6 +36,7 @@ _ROWS: Final = (
     Program("nginx", "nginx -t -q", "-c -p", own="/var/lib/nginx"),
     Program("pdns pdns_server", "pdns_server --config=check", "--config-dir --config-name"),
     Program("postfix", "postconf -n", state="~/Maildir /var/mail", own="/var/lib/postfix", companions="dovecot"),
+    Program("rabbitmq-server", has_store=True),
     Program("slapd", "slaptest -u -Q", "-f -F", own="/var/lib/slapd"),
     Program("smbd smb", "testparm -s", "-s= --configfile="),
     Program("squid", "squid -k parse", "-f", own="/var/spool/squid"),

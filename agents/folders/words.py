@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import shlex
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -12,7 +14,7 @@ FOLLOWS_S: Final = 10
 MAX_LAG_S: Final = 60
 """Default of the lag beyond which a spare does not serve unasked."""
 STORE_RISK: Final = "A planned move keeps it whole, but after a crash its copy can be old or corrupt"
-STORE_RECIPE: Final = "crm help recipes/drbd"
+STORE_GUIDE: Final = "crm help guide/where-data-belong"
 
 SCORE: Final = "master-{}"
 CONDITION: Final = "replication-{}"
@@ -124,3 +126,10 @@ MEANINGS: Final = {
 def printable(text: str) -> str:
     """Return a text with escapes for line breaks and the like. File names can have any bytes."""
     return "".join(each if each.isprintable() else ascii(each)[1:-1].replace("\\udc", "\\x") for each in text)
+
+
+def move_of(store: str, roots: Iterable[str], units: Iterable[str]) -> str:
+    """Return the command that moves a mirrored store onto a volume. Without a unit, the manual has the way."""
+    root = next((each for each in roots if store.startswith(f"{each}/")), store.rpartition("/")[0])
+    unit = next((each for each in units if each.endswith(".service")), "")
+    return shlex.join(("crm", "protect", unit, "--data", root)) if unit else STORE_GUIDE

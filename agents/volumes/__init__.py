@@ -9,6 +9,7 @@ disks     makes and removes the disk below DRBD
 jobs      runs long work in the background, with its progress
 copying   copies and compares folders
 content   the layout of a volume, and the ways in and out of it
+upkeep    grows, compares and connects a volume that serves
 owners    maps the ids of users
 mounts    mounts and unmounts
 agent     `ocf:vigil:Volume`

@@ -12,7 +12,7 @@ from typing import Any, Final
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import run
 from agents.step_program import serve
-from agents.volumes import content, disks, host, jobs, mounts, ports, records, settings
+from agents.volumes import content, disks, host, jobs, mounts, ports, records, settings, upkeep
 from agents.volumes.facts import Order
 
 Answer = Mapping[str, Any] | None
@@ -20,20 +20,23 @@ Answer = Mapping[str, Any] | None
 
 def _guard(order: Order) -> None:
     record, text = records.need(order.name), settings.guard(order.folders)
-    records.save(replace(record, units=sorted({*record.units, *order.units})))
+    records.save(replace(record, units=sorted({*record.units, *order.units}), guarded=True))
     for unit in order.units:
         records.write(records.guard_file(unit), text)
+    if not order.units:
+        records.write(records.boot_file(order.name), settings.absence(order.folders))
     run("systemctl", "daemon-reload")
 
 
 def _unguard(order: Order) -> None:
-    if (record := records.find(order.name)) and record.units:
+    if (record := records.find(order.name)) and record.guarded:
         for unit in record.units:
             records.delete(records.guard_file(unit))
             with suppress(OSError):
                 records.guard_file(unit).parent.rmdir()
+        records.delete(records.boot_file(order.name))
         run("systemctl", "daemon-reload")
-        records.save(replace(record, units=()))
+        records.save(replace(record, units=(), guarded=False))
 
 
 def _unused(step: Callable[[Order], None], order: Order) -> None:
@@ -47,6 +50,7 @@ def _tidy(order: Order) -> Answer:
     mounted = mounts.points(records.need(order.name).volume.device)
     for each in (each for each in order.folders if each not in mounted):
         content.set_aside(Path(each))
+    content.remove_places(order.name, order.folders)
     return {"kept": content.kept_beside(order.folders)}
 
 
@@ -71,6 +75,7 @@ _LOOKS: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "listen": lambda order: ports.listen(order.addresses, order.port),
     "reach": _reach,
     "hang_up": lambda order: ports.hang_up(order.addresses, order.port),
+    "measure": lambda order: asdict(upkeep.measure(order.name)),
     "progress": lambda order: asdict(jobs.progress(order.name)),
 }
 _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
@@ -83,9 +88,15 @@ _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "drop_copies": content.drop_copies,
     "put_back": _put_back,
     "remove": partial(_remove, with_disk=False),
+    "enlarge": upkeep.enlarge,
+    "connect": upkeep.connect,
+    "reconnect": upkeep.reconnect,
+    "discard": lambda order: upkeep.reconnect(order, "--discard-my-data"),
     "destroy": partial(_unused, partial(_remove, with_disk=True)),
 }
 _JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
+    "grow": upkeep.grow,
+    "compare": upkeep.compare,
     "copy_in": partial(content.copy_in, last=False),
     "finish_in": partial(content.copy_in, last=True),
     "copy_out": partial(content.copy_out, last=False),
@@ -99,10 +110,12 @@ def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
         return _LOOKS[step](order) or {}
     if step in _JOBS:
         return asdict(jobs.start(order.name, partial(_JOBS[step], order)))
-    if step == "create":
+    if step in ("create", "pair"):
         if order.volume is None:
             raise ValueError("expected a volume")
-        return asdict(jobs.start(order.name, partial(disks.create, order.volume, job["password"], job["commands"])))
+        given = order.volume, job["password"], job["commands"]
+        work = partial(disks.create, *given) if step == "create" else lambda _: disks.pair(*given)
+        return asdict(jobs.start(order.name, work))
     with jobs.alone(order.name):
         return _CHANGES[step](order) or {}
 

@@ -41,6 +41,7 @@ class Volume(Agent):
 
     def stop(self) -> None:
         mounts.release(self.device, self.log)
+        content.remove_places(self.volume, shlex.split(self.folders))
 
     def monitor(self) -> State:
         if not mounts.is_held(self.device):
@@ -61,7 +62,7 @@ class Volume(Agent):
             raise AgentFailure(f"the volume has no complete copy of {lacking[0]}")
         owners.remount(root, seal)
         if folders:
-            content.mark_used(self.volume)
+            content.mark_used(self.volume, folders)
         for each in folders:
             source = content.stored(self.volume, each)
             if kept := content.set_aside(Path(each), source):

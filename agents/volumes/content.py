@@ -1,8 +1,8 @@
 """The layout of a volume, and the ways of a folder onto it and back.
 
 Theory of operation. A volume has a folder for each of the service's folders, and a seal. Only a complete and compared
-copy gets the seal, and only a sealed volume is mounted at the folders. The first such mount marks the volume as used.
-From then on nothing is copied onto it.
+copy gets the seal, and only a sealed volume is mounted at the folders. The first such mount marks a folder as used.
+From then on nothing is copied onto that folder.
 
 Nothing that lies at a folder's place is deleted or hidden. It is renamed before the volume or its copy takes the place.
 """
@@ -50,19 +50,20 @@ def seal_of(name: str) -> dict[str, dict[str, int]]:
     return {}
 
 
-def mark_used(name: str) -> None:
+def mark_used(name: str, folders: Sequence[str]) -> None:
     """Note on the volume, and on this node, that the service's data are there."""
-    if not (root_of(name) / USED).exists():
-        records.write(root_of(name) / USED, "")
+    if not set(folders) <= (used := _used(name)):
+        records.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
     if (record := records.find(name)) and not record.used:
         records.save(replace(record, used=True))
 
 
 def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
-    root = _enter(order.name)
-    if (root / USED).exists():
-        raise Obstacle(f"the volume {order.name} has been in use, so it is not overwritten")
-    records.delete(root / SEAL)
+    root, used = enter(order.name), _used(order.name)
+    for each in used.intersection(order.folders):
+        raise Obstacle(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
+    seal = {**seal_of(order.name), "folders": dict.fromkeys(used, 1)} if used else {}
+    records.write(root / SEAL, json.dumps(seal))
     _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
     if last:
         tops = [stored(order.name, each) for each in order.folders]
@@ -71,11 +72,12 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
         table = owners.names({user for user, _ in ids}, {group for _, group in ids})
         for kind, more in _accounts(order.units).items():
             table[kind].update(more)
-        records.write(root / SEAL, json.dumps({"folders": dict.fromkeys(order.folders, 1), **table}))
+        folders = dict.fromkeys((*used, *order.folders), 1)
+        records.write(root / SEAL, json.dumps({"folders": folders, **owners.extended(seal, table)}))
 
 
 def copy_out(order: Order, tell: Tell, *, last: bool) -> None:
-    _enter(order.name)
+    enter(order.name)
     record = replace(records.need(order.name), returned={})
     records.save(record)
     if last:
@@ -128,17 +130,30 @@ def set_aside(folder: Path, like: Path | None = None) -> Path | None:
     return kept
 
 
+def remove_places(name: str, folders: Sequence[str]) -> None:
+    """Remove the empty folders at which a container's volume is not mounted (`settings.absence`)."""
+    for each in folders if records.boot_file(name).exists() else ():
+        with suppress(OSError):
+            Path(each).rmdir()
+
+
 def kept_beside(folders: Sequence[str]) -> list[str]:
     """Return what has been set aside."""
     places = map(Path, folders)
     return sorted(str(each) for place in places for each in place.parent.glob(f"{glob.escape(place.name)}.{ASIDE}.*"))
 
 
+def _used(name: str) -> set[str]:
+    with suppress(FileNotFoundError):
+        return set(json.loads((root_of(name) / USED).read_bytes()))
+    return set()
+
+
 def _returning(volume: Volume, folder: str) -> Path:
     return Path(f"{folder}.from-vigil.{volume.id}")
 
 
-def _enter(name: str) -> Path:
+def enter(name: str) -> Path:
     """Stand in the mounted volume. It cannot be unmounted then, unless the agent ends this process."""
     with suppress(FileNotFoundError):
         os.chdir(root_of(name))

@@ -69,14 +69,14 @@ def device_problem(device: str) -> str:
 def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
     """Make the disk with DRBD's metadata, and bring DRBD up."""
     record = records.find(volume.name) or Record(volume)
-    if record.volume != volume or record.units:
+    if record.volume != volume:
         raise Obstacle(f"it has another volume with the name {volume.name}")
     records.save(record)
     run("modprobe", "drbd")
-    records.write(records.resource_file(volume), settings.drbd(volume, secret, module_version() or 8, commands), 0o600)
+    _configure(volume, secret, commands)
     if record.stage == Stage.BEGUN:
-        _allocate(volume)
-    _provide(volume)
+        _allocate(volume, volume.size_bytes)
+    provide(volume)
     if record.stage == Stage.BEGUN:
         _zero(volume, tell)
         records.save(record := replace(record, stage=Stage.ZEROED))
@@ -89,6 +89,41 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
             raise Obstacle(f"{volume.disk} has got a signature ({', '.join(kinds)})")
         records.save(replace(record, stage=Stage.MADE))
     run("drbdadm", "adjust", volume.resource)
+    note_size(volume)
+
+
+def pair(volume: Volume, secret: str, commands: str) -> None:
+    """Give a volume that exists a new peer."""
+    record = records.need(volume.name)
+    if replace(record.volume, addresses=volume.addresses) != volume:
+        raise Obstacle(f"it has another volume with the name {volume.name}")
+    records.save(replace(record, volume=volume))
+    _configure(volume, secret, commands)
+    run("drbdadm", "adjust", volume.resource)
+
+
+def size_of(disk: str) -> int:
+    with suppress(OSError), Path(disk).open("rb") as file:
+        return file.seek(0, os.SEEK_END)
+    return 0
+
+
+def note_size(volume: Volume) -> None:
+    """Let DRBD remember where its metadata are. It finds them by that if the disk is larger after a boot."""
+    run("drbdadm", "check-resize", volume.resource)
+    run("sync", "--file-system", "/var/lib/drbd")
+
+
+def enlarge(volume: Volume, size_bytes: int) -> None:
+    if size_of(volume.disk) >= size_bytes:
+        return
+    if volume.room == Room.LVM:
+        run("lvextend", "--size", f"{size_bytes}b", volume.store)
+    elif volume.room == Room.FILE:
+        _allocate(volume, size_bytes)
+        run("losetup", "--set-capacity", Path(volume.disk).resolve())
+    else:
+        raise Obstacle(f"{volume.disk} is too small")
 
 
 def join(volume: Volume) -> None:
@@ -146,21 +181,25 @@ def _free(record: Record) -> None:
         run("wipefs", "--all", "--types", "drbd", "--", volume.disk)
 
 
-def _allocate(volume: Volume) -> None:
+def _configure(volume: Volume, secret: str, commands: str) -> None:
+    records.write(records.resource_file(volume), settings.drbd(volume, secret, module_version() or 8, commands), 0o600)
+
+
+def _allocate(volume: Volume, size_bytes: int) -> None:
     if volume.room == Room.FILE:
         with os.fdopen(os.open(volume.store, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
-            os.posix_fallocate(file.fileno(), 0, volume.size_bytes)
+            os.posix_fallocate(file.fileno(), 0, size_bytes)
             os.fsync(file.fileno())
         records.flush(Path(volume.store).parent)
     elif volume.room == Room.LVM and not _has_logical_volume(volume):
-        run("lvcreate", "--yes", "--size", f"{volume.size_bytes}b", "--name", Path(volume.store).name, volume.place)
+        run("lvcreate", "--yes", "--size", f"{size_bytes}b", "--name", Path(volume.store).name, volume.place)
 
 
 def _has_logical_volume(volume: Volume) -> bool:
     return Path(volume.store).name in run("lvs", "--noheadings", "--options", "lv_name", volume.place).split()
 
 
-def _provide(volume: Volume) -> None:
+def provide(volume: Volume) -> None:
     """Let the disk be there, now and after each boot."""
     if text := settings.boot_unit(volume):
         records.write(_unit(volume), text)
@@ -169,7 +208,7 @@ def _provide(volume: Volume) -> None:
             _wanted(volume).symlink_to(_unit(volume))
         run("sync", "--file-system", records.SYSTEMD)
         run("systemctl", "daemon-reload")
-        run("systemctl", "start", _unit(volume).name)
+        run("systemctl", "restart", _unit(volume).name)
     if (
         volume.room == Room.FILE
         and run("losetup", "--noheadings", "--output", "DIO", Path(volume.disk).resolve()) != "1"

@@ -13,6 +13,7 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from agents.application.facts import UNIT_NAME, known
+from agents.known import resource_of
 
 HOME: Final = "/var/lib/vigil-volumes"
 """Has the records, and the files that serve as disks."""
@@ -88,7 +89,10 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """The parameters of a step. `addresses`: where to listen or to connect. `device`: one that the user has named."""
+    """The parameters of a step. `addresses`: where to listen or to connect. `device`: one that the user has named.
+
+    `anew`: look for a new disk, although the node may have one.
+    """
 
     name: str
     folders: Sequence[str] = ()
@@ -97,6 +101,8 @@ class Order:
     addresses: Sequence[str] = ()
     port: int = 0
     volume: Volume | None = None
+    size_bytes: int = 0
+    anew: bool = False
 
     def __post_init__(self) -> None:
         _expect(NAME.fullmatch(self.name), f"a name such as shop, not {self.name!r}")
@@ -104,6 +110,7 @@ class Order:
         _expect(not self.device or DEVICE.fullmatch(self.device), "a device such as /dev/sdb")
         _expect(self.volume is None or self.volume.name == self.name, "one name")
         _expect(type(self.port) is int and 0 <= self.port < 1 << 16, "a port")
+        _expect(type(self.size_bytes) is int and self.size_bytes >= 0, "a size")
         for each in self.addresses:
             ipaddress.ip_address(each)
         for mistake in mistakes(self.folders):
@@ -174,7 +181,7 @@ class Host:
     volume: Volume | None = None
     """What an earlier call has begun."""
     guarded: bool = False
-    """The units need the volume, so it may have the only current data."""
+    """The service needs the volume, so it may have the only current data."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Host:
@@ -184,6 +191,27 @@ class Host:
             "volume": answer["volume"] and known(Volume, answer["volume"]),
         }
         found: Host = known(cls, {**answer, **parts})
+        return found
+
+
+@dataclass(frozen=True, slots=True)
+class Gauge:
+    """A volume on one node at present. A size is 0 if that part is not there."""
+
+    volume: Volume | None = None
+    events: str = ""
+    """The output of `drbdsetup events2`."""
+    disk_bytes: int = 0
+    device_bytes: int = 0
+    """What DRBD offers to the file system."""
+    spare_bytes: int = 0
+    """The free room in the volume group, or beside the file."""
+    used_bytes: int = 0
+    free_bytes: int = 0
+
+    @classmethod
+    def of(cls, answer: Mapping[str, Any]) -> Gauge:
+        found: Gauge = known(cls, {**answer, "volume": answer["volume"] and known(Volume, answer["volume"])})
         return found
 
 
@@ -199,8 +227,9 @@ class Progress:
     """Tells a job from a later one of another client."""
 
 
-def resource_of(name: str) -> str:
-    return f"vigil-{name}"
+def with_metadata(device_bytes: int) -> int:
+    """Return a size of a disk that is enough for so large a DRBD device. DRBD needs one bit for each 4 KiB."""
+    return device_bytes + device_bytes // 32_000 + MIB
 
 
 def clearing(device: str) -> str:

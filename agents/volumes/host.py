@@ -18,10 +18,11 @@ from typing import Final
 
 from agents.conditions.obstacle import Obstacle as Condition
 from agents.conditions.obstacle import Unmet
+from agents.known import resource_of
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import has_systemd, need, run
 from agents.volumes import copying, disks, mounts, owners, ports, records, settings
-from agents.volumes.facts import Folder, Host, Link, Order, resource_of
+from agents.volumes.facts import Folder, Host, Link, Order
 
 PORTS: Final = range(7789, 7889)
 BOOT = Path("/boot")
@@ -38,7 +39,7 @@ def inspect(order: Order) -> Host:
         os.uname().nodename,
         folders={each: _folder(Path(each), own) for each in order.folders},
         volume=record.volume if record else None,
-        guarded=bool(record and record.units),
+        guarded=bool(record and record.guarded),
     )
     if problems := list(_problems()):
         return replace(found, problems=problems)
@@ -57,11 +58,11 @@ def inspect(order: Order) -> Host:
         links=list(_links()),
         minors=sorted(set(map(int, minors))),
         ports=[each for each in PORTS if re.search(rf"[: ]{each}\s*;", text) or ports.is_taken(each)],
-        volume_groups=_volume_groups() if not (record or order.device) else {},
+        volume_groups=_volume_groups() if (order.anew or not record) and not order.device else {},
         file_bytes=shutil.disk_usage(disk).free,
         file_problem=_file_problem(disk),
     )
-    return _with_device(found, order.device) if order.device else found
+    return _with_device(found, order) if order.device else found
 
 
 def lasting() -> Iterator[Condition]:
@@ -75,10 +76,15 @@ def lasting() -> Iterator[Condition]:
         needed = [records.resource_file(volume), *([Path(volume.disk)] if record.stage == records.Stage.MADE else [])]
         for path in (each for each in needed if not each.exists()):
             cause = f"the volume {volume.name} needs {path}, which is missing"
-            yield Condition(Unmet.PATH_MISSING, cause, "See", "crm help guide/data", str(path))
+            remedy = f"crm data replace {volume.name} {os.uname().nodename}"
+            yield Condition(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
+        for node, address in volume.addresses.items():
+            if ports.is_filtered(address, volume.port):
+                cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
+                yield Condition(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
         for unit in (each for each in record.units if not records.guard_file(each).exists()):
             cause = f"{unit} can start without its data, because {records.guard_file(unit)} is missing"
-            yield Condition(Unmet.BAD_SETTING, cause, "Repeat", "crm protect UNIT --data FOLDER", item=unit)
+            yield Condition(Unmet.BAD_SETTING, cause, "To write it", f"crm protect {unit}", item=unit)
 
 
 def next_kernel() -> str:
@@ -175,15 +181,13 @@ def _file_problem(disk: Path) -> str:
     return "" if owners.kernel_is_at_least(5, 10) else "a file needs Linux 5.10"
 
 
-def _with_device(found: Host, device: str) -> Host:
-    real = Path(device).resolve()
-    if found.volume and Path(found.volume.store).resolve() == real:
+def _with_device(found: Host, order: Order) -> Host:
+    device, real = order.device, Path(order.device).resolve()
+    if found.volume and Path(found.volume.store).resolve() == real and not order.anew:
         return replace(found, device=found.volume.store)
     if problem := disks.device_problem(device):
         return replace(found, device_problem=problem)
     # The kernel may give the name sdb to another disk at the next boot.
     stable = (each for kind in ("by-id", "by-path") for each in sorted(Path("/dev/disk", kind).glob("*")))
     name = next((str(each) for each in stable if each.resolve() == real and re.fullmatch(r"[\w.:-]+", each.name)), "")
-    with real.open("rb") as file:
-        size = file.seek(0, os.SEEK_END)
-    return replace(found, device=name if name and str(real) == device else device, device_bytes=size)
+    return replace(found, device=name if name and str(real) == device else device, device_bytes=disks.size_of(device))

@@ -63,6 +63,15 @@ def swaps(stored: Mapping[str, int], local: Mapping[str, int]) -> dict[int, int]
     return {old: new for old, new in (wanted | dict(zip(displaced, vacant, strict=True))).items() if old != new}
 
 
+def extended(table: Table, more: Table) -> dict[str, dict[str, int]]:
+    """Return a volume's table with more names. `more` has the ids that this node's mount shows."""
+    local, found = here(table), {}
+    for kind in ("users", "groups"):
+        stored = {new: old for old, new in swaps(table.get(kind, {}), local[kind]).items()}
+        found[kind] = {**{name: stored.get(each, each) for name, each in more[kind].items()}, **table.get(kind, {})}
+    return found
+
+
 def id_map(swapped: Mapping[int, int]) -> str:
     """Return a map of all ids, in the form of user_namespaces(7)."""
     lines, first = [], 0

@@ -10,6 +10,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
+from agents.preparation.job import Obstacle
+from agents.preparation.machine import run
+
 LISTEN_S: Final = 120
 CONNECT_S: Final = 5
 _GREETING: Final = b"vigil-volume\n"
@@ -63,6 +66,18 @@ def reached(addresses: Sequence[str], port: int) -> list[str]:
         with suppress(OSError), socket.create_connection((each, port), CONNECT_S) as link:
             found += [each] if link.recv(len(_GREETING)) == _GREETING else []
     return found
+
+
+def is_filtered(address: str, port: int) -> bool:
+    """Return whether a firewall lets only the present connection of DRBD pass. A connected DRBD does not listen."""
+    peer = f"[{address}]" if ":" in address else address
+    with suppress(OSError, Obstacle):
+        if run("ss", "-Htn", "state", "established", f"dst {peer} and ( sport = :{port} or dport = :{port} )"):
+            try:
+                socket.create_connection((address, port), CONNECT_S).close()
+            except OSError as error:
+                return not isinstance(error, ConnectionRefusedError)
+    return False
 
 
 def _server(address: str, port: int) -> socket.socket:

@@ -17,6 +17,7 @@ from agents.volumes.facts import Volume
 HOME = Path(facts.HOME)
 SYSTEMD = Path("/etc/systemd/system")
 DRBD = Path("/etc/drbd.d")
+TMPFILES = Path("/etc/tmpfiles.d")
 RUN = Path("/run/vigil-volumes")
 
 
@@ -33,6 +34,8 @@ class Record:
     stage: str = Stage.BEGUN
     units: Sequence[str] = ()
     """Those that may have the guard."""
+    guarded: bool = False
+    """The service may need the volume. A container has no units that would show that."""
     used: bool = False
     """This node has mounted the volume at its folders."""
     returned: Mapping[str, int] = field(default_factory=dict)
@@ -74,6 +77,10 @@ def resource_file(volume: Volume) -> Path:
 
 def guard_file(unit: str) -> Path:
     return SYSTEMD / f"{unit}.d" / "vigil-data.conf"
+
+
+def boot_file(name: str) -> Path:
+    return TMPFILES / f"vigil-volume-{name}.conf"
 
 
 def write(path: Path, text: str, mode: int = 0o644) -> None:

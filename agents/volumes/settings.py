@@ -69,3 +69,12 @@ def guard(folders: Sequence[str]) -> str:
     An unmet condition skips a start without an error (systemd.unit(5)), so the upgrade of a package goes on.
     """
     return _HEAD + "[Unit]\n" + "".join(f"ConditionPathIsMountPoint={each.replace('%', '%%')}\n" for each in folders)
+
+
+def absence(folders: Sequence[str]) -> str:
+    """Return the lines that remove empty folders at each boot (tmpfiles.d(5)).
+
+    A container has no unit that could be guarded. But podman does not start it without the folders of its volumes.
+    """
+    plain = (re.sub(r"[*?[]", r"[\g<0>]", each).replace("%", "%%").replace('"', '\\"') for each in folders)
+    return _HEAD + "".join(f'r! "{each}"\n' for each in plain)

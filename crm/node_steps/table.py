@@ -79,7 +79,9 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
     ),
     "folders.inspect": (Step(FOLDERS, "inspect", LOOK_S),),
     "folders.examine": (Step(LEDGER, "examine", 300),),
-    "volume.inspect": tuple(Step(VOLUME, name, 600) for name in ("inspect", "listen", "reach", "hang_up", "progress")),
+    "volume.inspect": tuple(
+        Step(VOLUME, name, 600) for name in ("inspect", "measure", "listen", "reach", "hang_up", "progress")
+    ),
     "volume.prepare": (
         Step(VOLUME, "create", HOUR_S, "began to make the volume {name} on {node}"),
         Step(VOLUME, "join", HOUR_S, "connected the volume {name} on {node}"),
@@ -93,6 +95,13 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(VOLUME, "finish_out", HOUR_S, "began to copy the last changes from the volume {name} on {node}"),
         Step(VOLUME, "drop_copies", HOUR_S, "deleted unfinished copies of the volume {name} on {node}"),
         Step(VOLUME, "put_back", HOUR_S, "replaced the volume {name} by plain folders on {node}"),
+        Step(VOLUME, "enlarge", HOUR_S, "enlarged the disk of the volume {name} on {node}"),
+        Step(VOLUME, "grow", HOUR_S, "began to let the volume {name} fill its disks on {node}"),
+        Step(VOLUME, "compare", HOUR_S, "began to compare the copies of the volume {name} on {node}"),
+        Step(VOLUME, "connect", HOUR_S, "let the volume {name} connect on {node}"),
+        Step(VOLUME, "reconnect", HOUR_S, "let the volume {name} connect anew on {node}"),
+        Step(VOLUME, "discard", HOUR_S, "gave up the changes of {node} to the volume {name} after a split brain"),
+        Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer on {node}"),
         Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),
         Step(VOLUME, "remove", HOUR_S, "removed the settings of the volume {name} from {node}"),
         Step(VOLUME, "destroy", HOUR_S, "removed the unused volume {name} from {node}"),

@@ -3,12 +3,16 @@
 Theory of operation. Each node tells what it finds (`agents.application.discovery`). The node that runs the application
 decides, and the others show which of its files they lack. A proposal only adds to a wish. Without the user's consent,
 the wish is carried out as it was typed.
+
+Folders go onto the service's volume if it has one, or if they have a store. The plan of `--data` decides whether the
+nodes can have a volume. If they cannot, the mirror is proposed, with the reason.
 """
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -25,11 +29,13 @@ from agents.systemd import unit_name
 from crm.api.errors import ApiError
 from crm.cib import claims
 from crm.cib.settings import Reader
+from crm.editing.configuration import Configuration
 from crm.policy.reasons.words import listed
 from crm.protect import nodes, obstacles
 from crm.protect.data import taking
+from crm.protect.data.resources import of_service
 from crm.protect.data.wish import DataWish
-from crm.protect.service import Service, allowed, services
+from crm.protect.service import allowed, services
 from crm.protect.wish import Wish
 from crm.verbs import catching_up
 from crm.verbs.resources import state_in
@@ -40,12 +46,12 @@ from crm.work.plan import Offer, Report, Run, Work
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.editing.configuration import Configuration
     from crm.verbs.target import Target
 
 _NO_DATA: Final = DataWish()
 OPTION: Final = "--as-proposed"
 MAX_NAMED: Final = 6
+MAX_REASONS: Final = 2
 MAX_STEPS: Final = 3
 """A companion can have companions of its own, up to this depth."""
 FIRST_CHECK_S: Final = 10
@@ -64,6 +70,13 @@ class Proposal:
     gaps: tuple[str, ...] = ()
     """The folders and units that the typed wish leaves out."""
     names_store: bool = False
+    places: tuple[Place, ...] = ()
+    """Those that `wish` adds as folders."""
+    data: DataWish = _NO_DATA
+
+    @property
+    def line(self) -> str:
+        return covered(f"{self.wish.line} {shlex.join(self.data.words)}".rstrip())
 
 
 def plan(
@@ -77,14 +90,41 @@ def plan(
             raise
         unknown = f"Vigil could not look for state that does not follow: {getattr(error, 'message', error)}"
         return _with(taking.plan(target, configuration, wish, data), Proposal(wish, left=(unknown,)))
+    proposal, trial = _with_volume(target, configuration, wish, replace(proposal, data=data))
+    if accepted and trial:
+        work, configuration.root[:] = trial[0], list(trial[1].root)
+    else:
+        work = taking.plan(target, configuration, proposal.wish if accepted else wish, data)
     if accepted or not proposal.gaps:
-        work = _with(taking.plan(target, configuration, proposal.wish if accepted else wish, data), proposal)
         facts = (*proposal.facts, f"The command is:  {covered(work.line)}") if proposal.gaps else proposal.facts
-        return replace(work, facts=facts, doubt="" if proposal.names_store else work.doubt)
-    line = covered(f"{proposal.wish.line} {shlex.join(data.words)}".rstrip())
+        return replace(_with(work, proposal), facts=facts, doubt="" if proposal.names_store else work.doubt)
+    line = proposal.line
     gap = f"{listed(proposal.gaps, MAX_NAMED)} will not follow. Repeat the command with {OPTION}, or type:  {line}"
-    work = _with(taking.plan(target, configuration, wish, data), replace(proposal, left=(gap, *proposal.left)))
+    work = _with(work, replace(proposal, left=(gap, *proposal.left)))
     return replace(work, facts=proposal.facts, offer=Offer(line, partial(plan, wish=wish, data=data, accepted=True)))
+
+
+def _with_volume(
+    target: Target, configuration: Configuration, typed: Wish, proposal: Proposal
+) -> tuple[Proposal, tuple[Work, Configuration] | None]:
+    """Return the proposal with `--data` where that is due and possible, and then also its plan."""
+    cib, folders = configuration.base, [each.path for each in proposal.places if not each.is_file]
+    has_volume = any(of_service(cib, each.name) for each in services(cib) if typed.is_about(each))
+    if not folders or not (has_volume or proposal.data.folders or proposal.names_store):
+        return proposal, None
+    files, given = proposal.wish.folders, proposal.data
+    mirrored = tuple(each for each in files.added if each not in folders)
+    wish = replace(proposal.wish, folders=replace(files, added=mirrored, source=files.source if mirrored else ""))
+    outer = [each for each in given.folders if not _is_in(each, folders)]
+    trial = Configuration(cib, deepcopy(configuration.root))
+    try:
+        data = DataWish.of((*outer, *folders), given.size, given.devices, given.source or typed.folders.source)
+        work = taking.plan(target, trial, wish, data)
+    except WizardError as error:
+        why = "; ".join(map(str, error.problems[:MAX_REASONS])) or str(error)
+        return replace(proposal, facts=(*proposal.facts, f"--data would lose no flushed write, but {why}")), None
+    facts = tuple(each.removesuffix(f" {words.STORE_RISK}.") for each in proposal.facts)
+    return replace(proposal, wish=wish, data=data, facts=facts), (work, trial)
 
 
 def _with(work: Work, proposal: Proposal) -> Work:
@@ -117,7 +157,7 @@ def _unchecked(target: Target, name: str) -> str:
 def propose(target: Target, cib: _Element, wish: Wish, mounted: Sequence[str] = ()) -> Proposal:
     """Ask the nodes. `mounted`: the folders of a new volume. Raise ApiError or WizardError if a node cannot answer."""
     known_services, state = services(cib), state_in(cib)
-    own = [each for each in known_services if _is_meant(each, wish)]
+    own = [each for each in known_services if wish.is_about(each)]
     names = {unit_name(name) for each in own for name in (each.name, *each.members)}
     taken = {unit for each in known_services for unit in each.units}
     units = [unit for each in own for unit in each.units]
@@ -164,11 +204,11 @@ def judge(wish: Wish, found: Found, home: str, companions: Sequence[str], *, has
     if ports and not has_address:
         left.append(f"Its clients need an address that moves with it:  crm protect {wish.units[0]} --ip ADDRESS")
     gaps = (*(each.path for each in places), *companions)
-    return Proposal(proposed, tuple(facts), tuple(left), gaps, bool(stores))
+    return Proposal(proposed, tuple(facts), tuple(left), gaps, bool(stores), tuple(places))
 
 
 def _with_places(wish: Wish, places: Sequence[Place], source: str) -> Wish:
-    """Return a wish that lets these places follow. This chooses the option for each, also for one with `stores`."""
+    """Return a wish that lets these places follow by the mirror."""
     if not places:
         return wish
     folders = [each.path for each in places]
@@ -233,12 +273,6 @@ def _differences(found: Found, mirrored: Sequence[str]) -> Iterator[str]:
     yield from (obstacles.difference(path, found) for path in paths[:MAX_NAMED])
     if paths[MAX_NAMED:]:
         yield f"{len(paths) - MAX_NAMED} more settings differ. See:  crm status"
-
-
-def _is_meant(service: Service, wish: Wish) -> bool:
-    names = {*service.units, *map(unit_name, (service.name, *service.members))}
-    is_named = not names.isdisjoint(wish.units) or service.name == wish.name
-    return is_named or (bool(service.units) and wish.ip in service.addresses)
 
 
 def _followed(cib: _Element) -> list[str]:

@@ -13,6 +13,7 @@ from agents.health_check import url_of
 from agents.systemd import unit_name
 from crm.cib.values import ID
 from crm.protect.folders.wish import FolderWish
+from crm.protect.service import Service
 from crm.wizards.recipes import WizardError
 
 
@@ -88,6 +89,11 @@ class Wish:
         names = tuple(dict.fromkeys(map(unit_name, units)))
         made = cls(names, ip, asked, name, tuple(dict.fromkeys(nodes)), folders or FolderWish(), needs or NeedsWish())
         return replace(made, test=test and test.strip())
+
+    def is_about(self, service: Service) -> bool:
+        names = {*service.units, *map(unit_name, (service.name, *service.members))}
+        is_named = not names.isdisjoint(self.units) or service.name == self.name
+        return is_named or (bool(service.units) and self.ip in service.addresses)
 
     @property
     def line(self) -> str:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 
 import pytest
 from applications import nodes, page
 from applications.driver import Driver
-from applications.table import APPLICATIONS, LABS
+from applications.table import APPLICATIONS, LABS, RIGS
+from data_faults.clients import enter_network
 
 pytestmark = pytest.mark.integration
 NEEDS = ("root", "namespaces", "systemd", "loop devices", "rsync", "sshd", "apt-get")
@@ -19,6 +21,7 @@ WRITING_S = (40, 5, 20)
 def test_each_promise_of_the_page_has_a_client_and_a_lab() -> None:
     assert set(page.losses()) == {(each.name, data) for each in APPLICATIONS.values() for data in each.clients}
     assert sorted(",".join(LABS).split(",")) == sorted(APPLICATIONS)
+    assert set(",".join(RIGS).split(",")) == {name for name, each in APPLICATIONS.items() if each.with_volume}
 
 
 @pytest.mark.needs(*NEEDS)
@@ -26,7 +29,7 @@ def test_each_promise_of_the_page_has_a_client_and_a_lab() -> None:
 def test_mosquitto_keeps_its_messages_in_a_move_and_a_power_cut() -> None:
     applications = [APPLICATIONS["mosquitto"]]
     with nodes.installed(applications) as hosts:
-        driver = Driver(hosts, applications)
+        driver = Driver(hosts, applications, partial(enter_network, hosts.lab))
         driver.check_proposals()
         driver.protect()
         driver.move()
@@ -43,7 +46,7 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
     assert set(names.split(",")) <= set(APPLICATIONS), f"expected some of {','.join(APPLICATIONS)}"
     applications = [APPLICATIONS[each] for each in names.split(",")]
     with nodes.installed(applications) as hosts:
-        driver = Driver(hosts, applications)
+        driver = Driver(hosts, applications, partial(enter_network, hosts.lab))
         try:
             driver.check_proposals()
             driver.protect()
@@ -52,7 +55,7 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
             driver.check_quiet()
             for after_s in WRITING_S:
                 driver.cut_power(after_s)
-            driver.upgrade()
+            driver.upgrade(nodes.installation(applications, hosts.lab.shared))
             driver.check_stores()
         finally:
             with capsys.disabled():  # A test that passes shows its losses and repairs, too.

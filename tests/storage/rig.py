@@ -1,8 +1,10 @@
-"""Emulated Debian machines n1, n2 and n3 in a network namespace of their own, for tests that need a real kernel.
+"""Debian machines n1, n2 and n3 in a network namespace of their own, for tests that need a real kernel.
 
 Machine nN has the address 10.77.LINK.N. Link 0 is for ssh, clients and the power switch (10.77.0.254), link 1 for the
 cluster, and link 2 for replication. Disk vda has the system, vdb is the machine's own, and vdc and vdd are shared.
 udev's coldplug is off, so a test loads the drivers that it needs: `modprobe i6300esb` gives /dev/watchdog.
+
+QEMU emulates the machines. User-mode Linux runs them many times as fast, but has no snapshots and no watchdog card.
 
 All state is in one folder, so other processes can work the same rig: the power switch, and a developer.
 
@@ -43,6 +45,11 @@ KERNEL_OPTIONS = (
     "console=ttyS0 quiet net.ifnames=0 norandmaps nokaslr mitigations=off no_timer_check cryptomgr.notests nowatchdog"
     " audit=0 apparmor=0 init_on_alloc=0 tsc=reliable"
 )
+USER_MODE_OPTIONS = (
+    "mem=1280M seccomp=on root=/dev/ubda rw init=/usr/sbin/rig-user-mode con=null con0=null,fd:1 quiet selinux=0 audit=0"
+    " apparmor=0 init_on_alloc=0 systemd.show_status=0"
+)
+LOADER = "ld-linux-x86-64.so.2"
 SSH_OPTIONS = (
     *("IdentitiesOnly=yes", "BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"),
     *("LogLevel=error", "ConnectTimeout=60", "ServerAliveInterval=30", "ControlMaster=auto", "ControlPersist=yes"),
@@ -64,18 +71,22 @@ class Rig:
         self.snapshots = home / "snapshots"
         self.folder = home / "machines"
         """Disks, consoles and the log of the power switch. A snapshot has each `*.disk` in it."""
+        self.user_mode = self.folder / "user-mode"
+        """A link to the files of User-mode Linux, if that runs the machines."""
         self.namespace = f"vigil-rig-{zlib.crc32(bytes(home)):x}"
         self.inside = ("ip", "netns", "exec", self.namespace)
         """What to put before a command of this machine, so that it runs in the rig's network. `down` ends it."""
 
     # The rig as a whole
 
-    def up(self, owner: int = 0) -> None:
+    def up(self, owner: int = 0, user_mode: Path | str = "") -> None:
         """Make network, empty disks and power switch. All machines are off. The rig ends with the process `owner`."""
         self.down()
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
         (self.folder / "power.log").touch()
+        if user_mode:
+            self.user_mode.symlink_to(user_mode)
         call("ip", "netns", "add", self.namespace)
         self._ip("link set lo up")
         for link in LINKS:  # the machines of a snapshot remember the bridge's address
@@ -86,7 +97,8 @@ class Rig:
                 self._ip(f"tuntap add {node}-{link} mode tap")
             self.mend(node, *LINKS)
             system = self.folder / f"{node}-system.disk"
-            call("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", self.image / "root.img", system)
+            if not user_mode:
+                call("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", self.image / "root.img", system)
         for name in (*MACHINES, "shared1", "shared2"):
             with (self.folder / f"{name}.disk").open("wb") as disk:
                 disk.truncate(DISK_BYTES)
@@ -142,8 +154,46 @@ class Rig:
         return [node for node in MACHINES if self._pid(node)]
 
     def on(self, node: str, *options: str) -> None:
-        if self._pid(node):
-            return
+        if not self._pid(node):
+            self._start_user_mode(node) if self.user_mode.exists() else self._start_emulator(node, *options)
+
+    def system_disk(self, node: str) -> Path:
+        """Return the raw disk of a machine under User-mode Linux."""
+        if not (disk := self.folder / f"{node}-system.disk").exists():
+            call("cp", "--sparse=always", self.image / "root.img", disk)
+        return disk
+
+    def _start_user_mode(self, node: str) -> None:
+        at, files = self.folder / node, self.user_mode.resolve()
+        libraries = files / "usr/lib/x86_64-linux-gnu"
+        disks = (f"ubda={self.system_disk(node)}", f"ubdb={at}.disk")
+        shared = (f"ubd{letter}c={self.folder}/shared{number}.disk" for letter, number in ("c1", "d2"))
+        # Without gro, large transfers stall.
+        cards = (f"vec{n}:transport=tap,ifname={node}-{n},gro=1,mac=52:54:00:77:0{n}:0{node[1]}" for n in LINKS)
+        # Its kernel and its processes take turns, which is much faster on one core.
+        cores = sorted(os.sched_getaffinity(0))
+        with_loader = f'mount --bind {libraries}/{LOADER} /lib64/{LOADER} && LD_LIBRARY_PATH={libraries} exec "$@"'
+        shutil.rmtree(f"{at}.pid.d", ignore_errors=True)
+        with Path(f"{at}.console").open("a") as console:
+            subprocess.run(
+                [
+                    *("setsid", "--fork", "nsenter", f"--net=/run/netns/{self.namespace}"),
+                    *("taskset", "-c", str(cores[int(node[1]) % len(cores)])),
+                    *("sh", "-c", f'echo $$ > {at}.pid && exec "$@"', "-"),
+                    *("unshare", "--mount", "--pid", "--fork", "--kill-child", "setsid", "sh", "-c", with_loader, "-"),
+                    *(files / "usr/bin/linux.uml", *USER_MODE_OPTIONS.split(), f"hostfs={files}/guest/lib/modules"),
+                    *(f"uml_dir={self.folder}", f"umid={node}.pid.d", f"systemd.hostname={node}"),
+                    *(*disks, *shared, *cards),
+                ],
+                env=os.environ | {"TMPDIR": "/dev/shm"},
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=console,
+                check=True,
+            )
+        until(lambda: self._pid(node), f"{node} starts", 60, 0.05)
+
+    def _start_emulator(self, node: str, *options: str) -> None:
         at = self.folder / node
         # "unsafe" loses nothing when the emulator is killed, except with qcow2, whose tables are in its memory.
         disks = [f"{at}-system.disk,format=qcow2"]
@@ -164,6 +214,9 @@ class Rig:
     def off(self, node: str) -> None:
         """Cut the power. The machine loses its page cache."""
         if pid := self._pid(node):
+            with contextlib.suppress(OSError):  # User-mode Linux is the child, and its processes end with it.
+                for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+                    _kill(int(child))
             _kill(pid)
         self.hang_up(node)
 
@@ -220,12 +273,16 @@ class Rig:
             ["ssh", "-Fnone", f"-S{self.folder / node}.ssh", "-Oexit", node], capture_output=True, check=False
         )
 
+    def enter(self) -> None:
+        """Put this thread into the rig's network."""
+        with Path("/run/netns", self.namespace).open() as namespace:
+            assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+
     def connect(self, address: str, port: int, timeout_s: float) -> socket.socket:
         """Return a TCP connection from the rig's network."""
 
         def in_namespace() -> socket.socket:
-            with Path("/run/netns", self.namespace).open() as namespace:
-                assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+            self.enter()
             return socket.create_connection((address, port), timeout_s)
 
         with ThreadPoolExecutor() as thread:
@@ -297,7 +354,7 @@ class Rig:
         file = self.folder / f"{node}.pid"
         with contextlib.suppress(OSError, ValueError):
             pid = int(file.read_text())
-            if bytes(file) in Path(f"/proc/{pid}/cmdline").read_bytes():
+            if bytes(self.folder / node) in Path(f"/proc/{pid}/cmdline").read_bytes():
                 return pid
         return None
 

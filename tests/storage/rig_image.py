@@ -25,9 +25,9 @@ def call(*command: str | Path, **environment: str) -> str:
     return done.stdout
 
 
-def debian() -> Path:
-    """Return a folder in which Debian is installed. A change of the script gives a new one."""
-    script = SCRIPTS / "debian"
+def unpacked(name: str) -> Path:
+    """Return the folder that the script "debian" or "user-mode" has filled. A change of the script gives a new one."""
+    script = SCRIPTS / name
     folder, unfinished = CACHE / hashlib.sha256(script.read_bytes()).hexdigest()[:12], CACHE / "unfinished"
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / "lock").open("w") as lock:
@@ -55,7 +55,7 @@ def build(image: Path) -> None:
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(PROJECT / name, source / name, follow_symlinks=False)
     with ThreadPoolExecutor() as beside:
-        system = beside.submit(debian)
+        system = beside.submit(unpacked, "debian")
         call(source / "install/deb/build", BUILD_PYTHON=sys.executable, SITE="no")
     (package,) = source.glob("dist/vigil_*.deb")
     call(SCRIPTS / "disk", system.result(), package, unfinished)

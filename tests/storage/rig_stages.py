@@ -1,7 +1,10 @@
-"""Gives a test its emulated machines, in the state that a list of stages leads to.
+"""Gives a test its machines, in the state that a list of stages leads to.
 
 Emulation is slow, so each stage runs once and leaves a snapshot. Image and snapshots are deleted after the run. If
 VIGIL_RIG_HOME names a folder, they stay there for the next run, and a failed test leaves the snapshot `failed`.
+
+A test that needs only DRBD asks for User-mode Linux, where the stages run each time. It gets the emulator if that
+kernel cannot be had or does not boot on this host, or if VIGIL_RIG_EMULATED is set.
 """
 
 from __future__ import annotations
@@ -20,13 +23,14 @@ from pathlib import Path
 
 import pytest
 import rig_image
-from rig import NODES, Rig
+from rig import NODES, Rig, until
 
 MARKS = [
     pytest.mark.needs("root", "namespaces", "emulator", "mmdebstrap", "qemu-img", "ssh", "/dev/net/tun", "commit:HEAD"),
     pytest.mark.timeout(3600),
 ]
 KEPT = os.environ.get("VIGIL_RIG_HOME")
+BOOT_S = 180
 POWER = """
 primitive power stonith:fence_rig params pcmk_host_list="n1 n2" pcmk_delay_base="n1:15s;n2:0s" op monitor interval=600s
 property stonith-action=off stonith-timeout=300s
@@ -45,22 +49,44 @@ def _home() -> Path:
     return home
 
 
-@contextlib.contextmanager
-def machines(*stages: Callable[[Rig], object]) -> Iterator[Rig]:
+@cache
+def user_mode_files() -> Path | str:
+    """Return the files of User-mode Linux if it boots here, else ""."""
+    if os.environ.get("VIGIL_RIG_EMULATED"):
+        return ""
     rig = Rig(_home())
     rig_image.build(rig.image)
-    names = ["-".join(stage.__name__ for stage in stages[: count + 1]) for count in range(len(stages))]
-    done = max((count + 1 for count, name in enumerate(names) if (rig.snapshots / name).exists()), default=0)
     try:
-        rig.up(owner=os.getpid())
+        rig.up(os.getpid(), files := rig_image.unpacked("user-mode"))
+        rig.on("n3")
+        until(lambda: not rig.running() or rig.attempt("n3", "true").returncode == 0, "n3 boots", BOOT_S)
+        rig.run("n3", "modprobe -a drbd loop")
+    except AssertionError as error:
+        sys.stdout.write(f"The emulator takes the place of User-mode Linux: {error}\n")
+        return ""
+    finally:
+        rig.down()
+    return files
+
+
+@contextlib.contextmanager
+def machines(*stages: Callable[[Rig], object], user_mode: bool = False) -> Iterator[Rig]:
+    rig, files = Rig(_home()), user_mode_files() if user_mode else ""
+    rig_image.build(rig.image)
+    names = ["-".join(stage.__name__ for stage in stages[: count + 1]) for count in range(len(stages))]
+    saved = (count + 1 for count, name in enumerate(names) if (rig.snapshots / name).exists() and not files)
+    done = max(saved, default=0)
+    try:
+        rig.up(os.getpid(), files)
         if done:
             rig.load(names[done - 1])
         for stage, name in zip(stages[done:], names[done:], strict=True):
             stage(rig)
-            rig.save(name)
+            if not files:
+                rig.save(name)
         yield rig
     except BaseException:
-        if KEPT:
+        if KEPT and not files:
             rig.save("failed")
         _show_logs(rig)
         raise
@@ -78,18 +104,21 @@ def _show_logs(rig: Rig) -> None:
 
 def booted(rig: Rig) -> None:
     rig.boot(*NODES)
+    if KEPT:
+        rig.push()
 
 
 def clustered(rig: Rig) -> None:
     """Form a cluster with Vigil's own messaging and a fence device."""
     start_vigil(rig)
-    configure(rig, POWER)
+    configure(rig, POWER.replace("n1:15s", "n1:5s") if rig.user_mode.exists() else POWER)
 
 
 def start_vigil(rig: Rig, messaging: str = "vigil", more: str = "", nodes: Sequence[str] = NODES) -> None:
     """Start the daemons, with timers for a slow machine. `more` has further tables of vigil.toml."""
     text = f'[cluster]\nname = "rig"\nmessaging = "{messaging}"\n'
-    text += "[timers]\ndeadtime_ms = 15000\nvouch_ms = 90000\ninitdead_ms = 300000\n"
+    deadtime_ms = 8000 if rig.user_mode.exists() else 15000
+    text += f"[timers]\ndeadtime_ms = {deadtime_ms}\nvouch_ms = 90000\ninitdead_ms = 300000\n"
     text += "".join(f'[[nodes]]\nname = "{n}"\nid = {n[1]}\naddresses = ["10.77.1.{n[1]}"]\n' for n in nodes)
     key = f"(umask 077; echo 1 {secrets.token_hex(32)} > keys)"
     start = "systemctl -q enable --no-reload vigild && systemctl start vigild"

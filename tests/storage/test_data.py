@@ -1,88 +1,83 @@
-"""`crm protect --data` with the real DRBD. The service runs as a user who has another id on each node."""
+"""`crm protect --data` and `crm unprotect` with the real DRBD. A client outside records every write."""
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
 
 import pytest
-from drbd_disks import wait_for_resync
-from rig import Rig
-from rig_client import writing
+from rig import Rig, until
 from rig_faults import assert_clean, bring_back, cut_power
-from rig_recipes import ADDRESS
-from rig_stages import MARKS, booted, clustered, machines
+from rig_stages import MARKS
+from volume_service import (
+    SMALL,
+    UNPROTECT,
+    assert_no_start_by_hand,
+    assert_plain,
+    await_copy,
+    service,
+)
 
 pytestmark = [pytest.mark.extended, *MARKS]
 
-PROTECT = f"crm --force protect rows --ip {ADDRESS} --data /srv/data --data '/srv/more files'"
-SMALL = f"{PROTECT} --data-size 100M"
-UNPROTECT = "crm --force unprotect rows"
-INSTALL = """set -e
-sed -i 's/^\\tnet {$/\\tnet { ping-timeout 80;/' /etc/drbd.d/global_common.conf
-echo "rows:x:150${HOSTNAME#n}:160${HOSTNAME#n}::/:/bin/false" >> /etc/passwd
-echo "rows:x:160${HOSTNAME#n}:" >> /etc/group
-printf 'User=rows\\nWorkingDirectory=/srv/data\\n[Install]\\nWantedBy=multi-user.target\\n' >> /etc/systemd/system/rows.service
-if [ $HOSTNAME = n1 ]; then
-    install -d -m 700 -o rows -g rows /srv/data '/srv/more files'
-    head -c 300000 /dev/urandom | tee '/srv/more files/old' | md5sum > /srv/data/sum
-    systemctl -q enable --now rows
-fi
-sync
-"""
+GUARD = "/etc/systemd/system/rows.service.d/vigil-data.conf"
+SET_UP = (
+    "test -e /dev/vigil-rows.loop",
+    "grep -qs ro:Primary /proc/drbd",
+    "test -e /run/vigil-volumes/mounts/rows/data-*",
+    f"test -e {GUARD}",
+    "test -e /srv/data.before-vigil.*",
+)
+"""A sign of each step: the disks, the promotion, the copy, the stop, and the mount at the folders."""
+WAY_BACK = (
+    "test -e /srv/data.from-vigil.*",
+    "! test -e /sys/fs/ext4/drbd100",
+    f"! test -e {GUARD}",
+    "! test -e /etc/drbd.d/vigil-rows.res",
+)
+"""The copy, the unmount, the plain folders, and the end of DRBD."""
 
 
-def installed(rig: Rig) -> None:
-    rig.each(INSTALL)
-
-
-def protected(rig: Rig) -> None:
-    rig.run("n1", SMALL)
-
-
-def assert_whole(rig: Rig, node: str) -> None:
-    rig.run(node, "md5sum < '/srv/more files/old' | cmp - /srv/data/sum")
-    assert rig.run(node, "stat -c '%U:%G %a' /srv/data '/srv/more files'").split() == ["rows:rows", "700"] * 2
-
-
-def assert_no_start_by_hand(rig: Rig, node: str) -> None:
-    assert rig.attempt(node, "systemctl start rows && systemctl is-active rows").stdout == "inactive\n"
-
-
+@pytest.mark.workload("DRBD")
 def test_the_set_up_and_a_power_cut_lose_nothing() -> None:
-    with machines(booted, clustered, installed) as rig, writing(rig) as client:
+    with service() as (rig, client):
         assert "n2 has each flushed write" in rig.run("n1", SMALL)
         assert client.server() == "n1"
         assert_no_start_by_hand(rig, "n2")
         rig.run("n1", "cmp /srv/data.before-vigil.*/sum /srv/data/sum")
         cut_power(rig, "n1")
         assert client.server() == "n2"
-        assert_whole(rig, "n2")
         assert_clean(rig, "n2", "/srv/data")
 
 
-def test_unprotect_ends_all_holders_and_finishes_after_a_power_cut() -> None:
-    with machines(booted, clustered, installed, protected) as rig, writing(rig) as client:
+def cut_during(rig: Rig, line: str, sign: str) -> None:
+    """Type a command on n1, and cut the power of n1 when the test `sign` succeeds there."""
+    with contextlib.ExitStack() as stack:
+        watch = f"until {sign}; do read -t 0.1 <> <(:); done; :"
+        watcher, command = (
+            stack.enter_context(subprocess.Popen(rig.ssh("n1", each), stdin=subprocess.DEVNULL))
+            for each in (watch, line)
+        )
+        stack.callback(watcher.kill)
+        stack.callback(command.kill)
+        until(lambda: watcher.poll() == 0 or command.poll() is not None, sign, every_s=0.05)
+        assert watcher.poll() == 0, f"{line} has ended before {sign}"
         cut_power(rig, "n1")
-        assert client.server() == "n2"
-        rig.run("n2", "cd /srv/data && setsid -f bash -c 'trap : TERM HUP; while :; do sleep 99; done' &> /dev/null")
-        rig.run("n2", "setsid -f unshare -m sleep 9999 &> /dev/null")
-        bring_back(rig, "n1")
-        wait_for_resync(rig)
-        with subprocess.Popen(rig.ssh("n2", UNPROTECT), stdin=subprocess.DEVNULL) as command:
-            try:
-                rig.run("n2", "while test -e /sys/fs/ext4/drbd100; do sleep 1; done")
-                cut_power(rig, "n2")
-            finally:
-                command.kill()
-        bring_back(rig, "n2")
+    bring_back(rig, "n1")
+
+
+def test_after_a_power_cut_at_any_step_the_same_command_finishes() -> None:
+    with service() as (rig, client):
+        for sign in SET_UP:
+            cut_during(rig, SMALL, sign)
+        await_copy(rig, "n1")
+        rig.run("n1", f"{SMALL} && crm --force --wait resource move rows n1 && crm resource clear rows")
+        assert client.server() == "n1"
+        for sign in WAY_BACK:
+            cut_during(rig, UNPROTECT, sign)
+            if sign == WAY_BACK[0]:  # The volume still counts, so the service has failed over.
+                await_copy(rig, "n1")
+                rig.run("n1", "crm --force --wait resource move rows n1 && crm resource clear rows")
         rig.run("n1", UNPROTECT)
-        assert client.server() == "n2" and rig.fencings() == ["off n1", "off n2"]
-        assert_plain(rig, "n2")
-
-
-def assert_plain(rig: Rig, node: str) -> None:
-    assert_whole(rig, node)
-    rig.run(node, "! mountpoint /srv/data && systemctl is-enabled rows")
-    left = "find /etc/drbd.d /etc/systemd/system /var/lib/vigil-volumes -name '*rows*' -o -name vigil-data.conf"
-    for found in rig.each(f"{left}; losetup -a; drbdsetup show all"):
-        assert all(each.endswith((".img", "/rows.service")) for each in found.splitlines()), found
+        assert client.server() == "n1"
+        assert_plain(rig, "n1")

@@ -39,7 +39,6 @@ def assert_same_disks(rig: Rig, primary: str) -> None:
     rig.run(primary, "fsfreeze -u /srv/data")
 
 
-@pytest.mark.workload("DRBD")
 def test_a_power_cut_loses_nothing() -> None:
     with written() as (rig, client):
         first = client.server()

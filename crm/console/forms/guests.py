@@ -6,11 +6,11 @@ import shlex
 
 from agents.guests.facts import CONTAINER, MACHINE
 from crm.api.errors import ApiError
-from crm.console.forms import needs
+from crm.console.forms import needs, volumes
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, several
 from crm.editing.configuration import Configuration
-from crm.protect.guests import taking
+from crm.protect.data import taking
 from crm.protect.guests.wish import GuestWish
 from crm.work.plan import Work
 
@@ -27,6 +27,7 @@ def container(source: Source) -> Form:
         Field("ip", "Address", help="An unused IP address that moves with the container", hint="such as 192.0.2.10"),
         Field("publish", "Ports", hint="such as 80:8080 443:8443"),
         Field("volume", "Folders", hint="such as /srv/shop:/data"),
+        volumes.FOLDERS,
         Field("env", "Variables", hint="such as MODE=live"),
     )
     return _form(source, CONTAINER, "Protect a container", fields)
@@ -38,11 +39,11 @@ def _form(source: Source, agent: str, title: str, fields: tuple[Field, ...]) -> 
         options = ((each, word) for each in ("publish", "volume", "env") for word in shlex.split(changes.get(each, "")))
         try:
             wish = GuestWish(agent, name, tuple(nodes.split()), None, ip, image, tuple(options), needs.wish(changes))
-            return taking.plan(source.target, configuration, wish)
+            return taking.plan(source.target, configuration, wish, volumes.wish(changes))
         except ApiError as error:
             raise ValueError(error.message) from None
 
     nodes = several("nodes", "Nodes", [], node_names(source.cib), Control.SET, "Only these may run it. Default: all")
     needed = needs.fields(source)
-    section = Section("", (*fields, *needed[:1]), (nodes, *needed[1:]))
+    section = Section("", (*fields, *needed[:1]), (nodes, *(volumes.ROOM if agent == CONTAINER else ()), *needed[1:]))
     return Form(title, "Each node is checked first.", (section,), write, True)

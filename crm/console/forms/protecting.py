@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import shlex
-
 from crm.api.errors import ApiError
-from crm.console.forms import needs
+from crm.console.forms import needs, volumes
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.editing.configuration import Configuration
@@ -24,10 +22,12 @@ def protect(source: Source) -> Form:
             changes.get(each, "").strip() for each in ("units", "ip", "check", "name", "nodes")
         )
         added, removed, exclude, triggers = (
-            _words(changes.get(each, "")) for each in ("folders", "no-folders", "exclude", "reload-on")
+            volumes.words(changes.get(each, "")) for each in ("folders", "no-folders", "exclude", "reload-on")
         )
         command = changes.get("reload-with", "").strip() or None
-        files = FolderWish.of(added, removed, exclude, triggers, command, changes.get("source", "").strip())
+        data = volumes.wish(changes)
+        node = "" if data.folders and not added else changes.get("source", "").strip()
+        files = FolderWish.of(added, removed, exclude, triggers, command, node)
         try:
             wish = Wish.of(
                 units.replace(",", " ").split(),
@@ -39,7 +39,7 @@ def protect(source: Source) -> Form:
                 needs.wish(changes),
                 changes.get("test", "").strip() or None,
             )
-            return proposal.plan(source.target, configuration, wish, accepted=changes.get("proposal") == "yes")
+            return proposal.plan(source.target, configuration, wish, data, accepted=changes.get("proposal") == "yes")
         except ApiError as error:
             raise ValueError(error.message) from None
 
@@ -65,6 +65,7 @@ def protect(source: Source) -> Form:
             help="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
             hint="such as /srv/shop /etc/shop",
         ),
+        volumes.FOLDERS,
         Field(
             "proposal",
             "Add what is found",
@@ -78,6 +79,7 @@ def protect(source: Source) -> Form:
         Field("name", "Name", hint="default: that of the first unit"),
         several("nodes", "Nodes", [], node_names(source.cib), Control.SET, "Only these may run it. Default: all"),
         Field("source", "Source", help="The node whose files count, if the nodes have different ones"),
+        *volumes.ROOM,
         Field("exclude", "Leave out", help="Patterns of files that are not copied", hint="such as *.tmp cache"),
         Field("reload-on", "Reload on", help="Files whose change reloads the service"),
         Field("reload-with", "Reload with", hint="default: systemd reloads it"),
@@ -87,13 +89,6 @@ def protect(source: Source) -> Form:
     )
     text = "A running unit is not restarted. For a protected unit, empty fields change nothing."
     return Form("Protect an application", text, (Section("", first, more),), write, True)
-
-
-def _words(text: str) -> list[str]:
-    try:
-        return shlex.split(text)
-    except ValueError:
-        raise ValueError(f"{text} has an open quote; expected words such as '/srv/my shop' /etc/shop") from None
 
 
 def unprotect(source: Source) -> Form:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
-from agents.known import METER
+from agents.known import METER, VOLUME, resource_of
 from crm.cib.settings import Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.replicas import drbd_bans, drbd_states, folders, keepers, records
@@ -41,6 +41,13 @@ class Copies:
     @property
     def parameters(self) -> dict[str, str]:
         return self.state.operations.parameters(self.instances[0], None)
+
+    @cached_property
+    def volume(self) -> str:
+        """The name of the volume of `crm protect --data` that this DRBD carries, or ""."""
+        leaves = (each for top in self.state.resources for each in top.leaves() if each.agent == VOLUME.name)
+        names = (self.state.operations.parameters(each, None).get("volume", "") for each in leaves)
+        return next((each for each in names if resource_of(each) == self.parameters.get("drbd_resource")), "")
 
     @cached_property
     def running(self) -> dict[Node, Primitive]:

@@ -8,7 +8,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from agents.volumes.facts import HOME, MIB, Host, Room, Volume
-from crm.protect.data.wish import DataWish
 from crm.verbs.replication import size_text
 
 Hosts = Mapping[str, Host]
@@ -72,13 +71,25 @@ def of_data(hosts: Hosts, home: str) -> Iterator[str]:
                     yield f"{node}: the {kind} {name} has another id than on {home}; that needs Linux 5.12"
 
 
-def room(host: Host, wish: DataWish, needed: int, foreign: Collection[str]) -> tuple[Room, str, int] | str:
+def with_margin(data_bytes: int) -> int:
+    """ext4 and DRBD need their share, and rsync a second copy of the file that it renews."""
+    return data_bytes * 5 // 4
+
+
+def sizes(asked_bytes: int, data_bytes: int) -> tuple[int, int]:
+    """Return the size of a new volume, and the least that would do."""
+    return rounded(asked_bytes or max(GROWTH * data_bytes, DEFAULT_BYTES)), rounded(with_margin(data_bytes) + 64 * MIB)
+
+
+def reserve(kind: str) -> int:
+    return RESERVE_BYTES if kind == Room.FILE else 0
+
+
+def room(host: Host, wanted: int, least: int, foreign: Collection[str]) -> tuple[Room, str, int] | str:
     """Return kind, place and size of a node's disk, or why it has none. `foreign`: volume groups of resources."""
-    # ext4 and DRBD need their share, and rsync a second copy of the file that it renews.
-    least = _rounded(needed * 5 // 4 + 64 * MIB)
     if host.device_problem:
         return host.device_problem
-    size = host.device_bytes or _rounded(wish.size_bytes or max(GROWTH * needed, DEFAULT_BYTES))
+    size = host.device_bytes or wanted
     if size < least:
         return f"the volume would have {size_text(size)}, and the data need {size_text(least)}"
     if host.device:
@@ -89,7 +100,9 @@ def room(host: Host, wish: DataWish, needed: int, foreign: Collection[str]) -> t
     if not host.file_problem and host.file_bytes >= size + RESERVE_BYTES:
         return Room.FILE, "", size
     why = host.file_problem or f"{HOME} can spare {size_text(max(host.file_bytes - RESERVE_BYTES, 0))}"
-    smaller = f", or a --data-size of at least {least // MIB}M" if size > least and not host.file_problem else ""
+    smaller = (
+        f", or a --data-size of at least {least // MIB}M" if size > rounded(least) and not host.file_problem else ""
+    )
     return f"no volume group has {size_text(size)} free, and {why}; expected more room, --data-device DEVICE{smaller}"
 
 
@@ -130,5 +143,5 @@ def described(volume: Volume) -> str:
     return f"{size} of the volume group {volume.place}" if volume.room == Room.LVM else f"a file of {size} in {HOME}"
 
 
-def _rounded(size: int) -> int:
+def rounded(size: int) -> int:
     return -(-size // _EXTENT) * _EXTENT

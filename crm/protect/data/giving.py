@@ -29,14 +29,15 @@ from crm.editing import elements
 from crm.editing.configuration import Configuration
 from crm.editing.review.dependencies import Dependencies
 from crm.protect import obstacles
-from crm.protect.data import choices, moving, nodes, resources, taking
+from crm.protect.data import choices, moving, nodes, resources, subject
 from crm.protect.data.moving import Move, committing
 from crm.protect.data.resources import Parts, Phase
 from crm.protect.guests import giving
+from crm.protect.guests.resources import guests
 from crm.protect.service import Service, services
 from crm.verbs import hands_off
 from crm.verbs.replication import size_text
-from crm.verbs.resources import state_in
+from crm.verbs.resources import find, places, state_in
 from crm.verbs.target import local_node
 from crm.wizards.recipes import WizardError
 from crm.work.plan import Action, Report, Run, Work
@@ -106,14 +107,15 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     """Plan `crm unprotect` for a service with or without a volume. Raise WizardError."""
     cib = configuration.base
     named = (each for each in services(cib) if each.name == name or unit_name(name) in each.units)
-    service = min(named, key=lambda each: each.name != name, default=None)
+    contained = (each.service for each in guests(cib) if name in (each.id, each.parameters.get("name")))
+    service = min((*named, *contained), key=lambda each: each.name != name, default=None)
     if service is None or (parts := resources.of_service(cib, service.name)) is None:
         return giving.plan(target, configuration, name)
     state, title = state_in(cib), f"{name} cannot go back to systemd yet; nothing was changed"
     home = parts.home or next(iter(moving.serving(state, parts.mount)), "")
     if problems := list(_problems(state, service, name, parts, home)):
         raise WizardError(title, problems)
-    order, found = taking.survey(target, state, cib, service.name, Order(parts.name, parts.folders))
+    order, found = subject.survey(target, state, cib, service.name, Order(parts.name, parts.folders))
     online = [node for node in parts.nodes or (found.machines if parts.clone else ()) if node in found.machines]
     hosts = {node: nodes.inspect(target, node, order) for node in dict.fromkeys((home, *online))}
     if problems := [*_of_room(home, hosts[home]), *_of_shell(target, home, parts)]:
@@ -128,7 +130,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     if parts.phase is Phase.SERVING:
         size = size_text(back.move.size_bytes)
         steps.insert(0, f"{home} copies {', '.join(parts.folders)} ({size}) from the volume into plain folders.")
-        if any(map(found.running, order.units)):
+        if places(find(state, service.name)):
             questions.append(f"{service.name} will stop while its last changes are copied.")
     return replace(
         rest,
@@ -157,6 +159,8 @@ def _problems(state: ClusterState, service: Service, name: str, parts: Parts, ho
     yield from obstacles.unsettled(state)
     if name != service.name and sum(each.endswith(".service") for each in service.units) > 1:
         yield f"it shares the volume of {service.name}; expected:  crm unprotect {service.name}"
+    if parts.phase is Phase.ADDING:
+        yield f"a folder is being added to its volume; repeat that command, or give it up:  crm protect {service.name}"
     if not home:
         yield f"no node has its data mounted; see:  crm why {parts.mount}"
     elif not any(node.name == home and node.online and not node.standby for node in state.nodes):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from agents.volumes.facts import Order
@@ -32,13 +32,17 @@ PROMOTION_S: Final = 300
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """One copy on the node `home`. `phase`: that of the volume as long as the old place counts."""
+    """One copy on the node `home`. `phase`: that of the volume as long as the old place counts.
+
+    `mounted`: the folders that are on the volume already.
+    """
 
     service: str
     home: str
     order: Order
     size_bytes: int
     phase: resources.Phase
+    mounted: tuple[str, ...] = ()
     token: str = field(default_factory=lambda: f"stopped-{secrets.token_hex(4)}")
 
     def actions(self, direction: str, undo_copy: Callable[[Run], object]) -> Iterator[Action]:
@@ -51,11 +55,14 @@ class Move:
 
         def finish(run: Run) -> None:
             if direction == "in":
-                nodes.change(run.target, self.home, "guard", self.order)
+                nodes.change(
+                    run.target, self.home, "guard", replace(self.order, folders=(*self.mounted, *self.order.folders))
+                )
             nodes.work(run, self.home, f"finish_{direction}", self.order, self.size_bytes)
 
         def give_up(run: Run) -> None:
-            nodes.change(run.target, self.home, "unguard" if direction == "in" else "cancel", self.order)
+            step = "cancel" if direction == "out" else "guard" if self.mounted else "unguard"
+            nodes.change(run.target, self.home, step, replace(self.order, folders=self.mounted))
 
         yield Action(f"Copy {folders} on {self.home}.", copy, undo_copy, self._others)
         yield Action(f"Stop {self.service}.", self._stop, self._let_run, self._others)

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 from agents.application.facts import known
-from agents.volumes.facts import Host, Order, Progress
+from agents.volumes.facts import Gauge, Host, Order, Progress
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.protect.nodes import call
@@ -22,6 +22,10 @@ def inspect(target: Target, node: str, order: Order) -> Host:
     return Host.of(_look(target, node, "inspect", order))
 
 
+def measure(target: Target, node: str, name: str) -> Gauge:
+    return Gauge.of(_look(target, node, "measure", Order(name)))
+
+
 def change(target: Target, node: str, step: str, order: Order, secret: str = "") -> Any:
     return call(target, "volume.prepare", node, step=step, order=order.text(), password=secret)
 
@@ -31,7 +35,7 @@ def work(run: Run, node: str, step: str, order: Order, total_bytes: int, secret:
     found: Progress = known(Progress, change(run.target, node, step, order, secret))
     token = found.token
     while not found.ended:
-        if found.doing:
+        if found.doing and total_bytes:
             total = size_text(max(total_bytes, found.done_bytes))
             run.tell(f"{node}: {size_text(found.done_bytes)} of {total} {found.doing}")
         found = known(Progress, _look(run.target, node, "progress", Order(order.name)))
@@ -41,19 +45,21 @@ def work(run: Run, node: str, step: str, order: Order, total_bytes: int, secret:
         raise ApiError(errors.FAILED, f"{node}: {found.error}")
 
 
-def open_link(target: Target, name: str, links: Sequence[Mapping[str, str]], port: int) -> Mapping[str, str] | None:
-    """Return the first of the links on which each node reaches the port of the other."""
-    one, other = links[0]
+def open_link(
+    target: Target, name: str, links: Sequence[Mapping[str, str]], port: int, listening: Sequence[str]
+) -> Mapping[str, str] | None:
+    """Return the first of the links on which the peer of each `listening` node reaches its port."""
     orders = {
         node: Order(name, addresses=list(dict.fromkeys(each[node] for each in links)), port=port) for node in links[0]
     }
     reached = {}
-    with ExitStack() as listening:
-        for node, caller in ((one, other), (other, one)):
+    with ExitStack() as stack:
+        for node in listening:
+            caller = next(each for each in orders if each != node)
             _look(target, node, "listen", orders[node])
-            listening.callback(_look, target, node, "hang_up", orders[node])
+            stack.callback(_look, target, node, "hang_up", orders[node])
             reached[node] = _look(target, caller, "reach", orders[node])["reached"]
-    return next((each for each in links if all(address in reached[node] for node, address in each.items())), None)
+    return next((each for each in links if all(each[node] in reached[node] for node in listening)), None)
 
 
 def _look(target: Target, node: str, step: str, order: Order) -> Any:

@@ -6,6 +6,7 @@ While the data move, a pin keeps the service on one node. Its id says which copy
     pin            phase     the data that count
     -data-source   FILLING   the plain folders of that node
     none           SERVING   the volume
+    -data-adding   ADDING    the volume, and the plain folders of that node for those that the mount does not have
     -data-returned RETURNED  the copies beside the folders of that node
     -data-given-up GIVEN_UP  the plain folders of that node
 
@@ -14,6 +15,7 @@ Each change of the phase is one transaction. So no power cut leaves a doubt abou
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -21,9 +23,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from agents import known
-from agents.known import Kind
-from agents.volumes.facts import resource_of
-from crm.cib import claims, nvpairs
+from agents.known import Kind, resource_of
+from agents.systemd import unit_name
+from crm.cib import addresses, claims, nvpairs
 from crm.cib.nvpairs import META, PARAMETERS, free_id
 from crm.cib.settings import Reader
 from crm.editing import elements
@@ -31,7 +33,8 @@ from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.editing.grammar.words import quote
 from crm.protect import resources
-from crm.protect.service import constraint, only_on
+from crm.protect.folders.resources import mirror_of
+from crm.protect.service import constraint, ids, only_on, services
 from crm.verbs import generated
 from crm.verbs.lifecycle import resource_in
 from crm.wizards.recipes import WizardError
@@ -41,6 +44,8 @@ if TYPE_CHECKING:
 
 _STOP: Final = "{}-data-stop"
 _PRIMARY: Final = "{}-data-primary"
+_LOSING: Final = "{}-data-losing"
+_NEW_DISK: Final = "{}-data-new-"
 _DRBD: Final = (
     # With a first score of 0, a node does not try to serve a copy that may be outdated.
     'adjust_master_score="0 10 1000 10000" op start timeout=240s op stop timeout=240s op promote timeout=240s '
@@ -54,6 +59,7 @@ class Phase(StrEnum):
     """The values end the id of the pin."""
 
     FILLING = "-data-source"
+    ADDING = "-data-adding"
     RETURNED = "-data-returned"
     GIVEN_UP = "-data-given-up"
     SERVING = ""
@@ -85,9 +91,37 @@ def of_service(cib: _Element, service: str) -> Parts | None:
         for phase in (each for each in Phase if each and pin.get("id", "").endswith(each)):
             if pin.get("rsc") == service:
                 return _parts(cib, pin.get("id", "").removesuffix(phase), service, phase, _named_in(pin)[0])
-    followed = {each.get("with-rsc") for each in cib.iter("rsc_colocation") if each.get("rsc") == service}
+    followed = _followed_by(cib, service)
     name = next((name for name, each in mounts.items() if each.get("id") in followed), None)
     return None if name is None else _parts(cib, name, service, Phase.SERVING)
+
+
+def every(cib: _Element) -> list[Parts]:
+    return list(filter(None, (of_service(cib, each.name) for each in services(cib))))
+
+
+def named(cib: _Element, name: str) -> Parts:
+    """Return the volume of a service, or of one of its resources or units. Raise WizardError."""
+    found, by_name = every(cib), {each.name: each for each in services(cib)}
+    for parts in sorted(found, key=lambda each: each.service != name):
+        service = by_name[parts.service]
+        own = (parts.service, parts.name, parts.clone, parts.mount, *service.members)
+        if name in own or unit_name(name) in service.units:
+            return parts
+    others = " or ".join(each.service for each in found)
+    raise WizardError(f"{name} has no volume; expected {others or 'a service of:  crm protect UNIT --data FOLDER'}")
+
+
+def volume_groups(cib: _Element) -> set[str]:
+    """Return the volume groups that the cluster manages."""
+    settings = Reader(cib)
+    return {claims.first(settings, each, Kind.VOLUME_GROUP) for each in _primitives(cib)}
+
+
+def floating(cib: _Element) -> set[str]:
+    """Return the addresses that the cluster manages."""
+    settings = Reader(cib)
+    return {ip for each in _primitives(cib) for ip in addresses.possible(settings, each)}
 
 
 def is_taken(cib: _Element, name: str) -> bool:
@@ -96,7 +130,6 @@ def is_taken(cib: _Element, name: str) -> bool:
 
 def begin(cib: _Element, name: str, service: str, home: str, nodes: Sequence[str]) -> None:
     """Pin the service, and let the cluster run DRBD with its primary there."""
-    _pin(cib, name, service, Phase.FILLING, home)
     if not (clone := _clone(cib, name)):
         drbd, clone = free_id(cib, f"{name}-drbd"), free_id(cib, f"{name}-mirror")
         _write(
@@ -107,7 +140,19 @@ def begin(cib: _Element, name: str, service: str, home: str, nodes: Sequence[str
         )
         _allow(cib, clone)
         resources.keep_on(Configuration(cib, cib), clone, nodes)
-    _write(cib, f"location {_PRIMARY.format(name)} {clone} rule role=Promoted -inf: #uname ne {quote(home)}")
+    pin(cib, name, service, Phase.FILLING, home)
+
+
+def pin(cib: _Element, name: str, service: str, phase: Phase, home: str) -> None:
+    """Keep the service and DRBD's primary on one node, also while the service is stopped."""
+    _pin(cib, name, service, phase, home)
+    _write(
+        cib, f"location {_PRIMARY.format(name)} {_clone(cib, name)} rule role=Promoted -inf: #uname ne {quote(home)}"
+    )
+
+
+def unpin(cib: _Element, name: str) -> None:
+    _delete(cib, name + Phase.FILLING, name + Phase.ADDING, _PRIMARY.format(name))
 
 
 def add_mount(cib: _Element, name: str, device: str) -> None:
@@ -144,12 +189,50 @@ def serve(cib: _Element, name: str, service: str, folders: Sequence[str]) -> Non
     element = _mounts(cib)[name]
     mount = element.get("id")
     nvpairs.put(cib, element, PARAMETERS, "folders", shlex.join(folders))
-    _write(
-        cib,
-        f"colocation {free_id(cib, f'{service}-with-data')} inf: {service} {mount}",
-        f"order {free_id(cib, f'{service}-after-data')} Mandatory: {mount} {service}",
-    )
-    _delete(cib, name + Phase.FILLING, _PRIMARY.format(name), _STOP.format(name))
+    if mount not in _followed_by(cib, service):
+        _write(
+            cib,
+            f"colocation {free_id(cib, f'{service}-with-data')} inf: {service} {mount}",
+            f"order {free_id(cib, f'{service}-after-data')} Mandatory: {mount} {service}",
+        )
+    unpin(cib, name)
+    let_run(cib, name)
+
+
+def forbid_serving(cib: _Element, parts: Parts, node: str) -> None:
+    """Keep DRBD's primary off the node that gives up its changes after a split brain."""
+    _write(cib, f"location {_LOSING.format(parts.name)} {parts.clone} rule role=Promoted -inf: #uname eq {quote(node)}")
+
+
+def may_not_serve(cib: _Element, name: str) -> bool:
+    return constraint(cib, _LOSING.format(name)) is not None
+
+
+def let_serve(cib: _Element, name: str) -> None:
+    _delete(cib, _LOSING.format(name))
+
+
+def begin_replacing(cib: _Element, parts: Parts, nodes: Sequence[str], disk: str) -> None:
+    """Keep DRBD off some nodes. `disk`: the id of the new disk."""
+    _end_ban(cib, parts.name)
+    there = " or ".join(f"#uname eq {quote(node)}" for node in dict.fromkeys(nodes))
+    _write(cib, f"location {_NEW_DISK.format(parts.name)}{disk} {parts.clone} rule -inf: {there}")
+
+
+def new_disk(cib: _Element, name: str) -> str:
+    """Return the id of the disk that an unfinished `crm data replace` makes, or ""."""
+    own = (re.fullmatch(f"{re.escape(_NEW_DISK.format(name))}(.{{8}})", each) for each in ids(cib.iter("rsc_location")))
+    return next((each[1] for each in own if each), "")
+
+
+def end_replacing(cib: _Element, parts: Parts, old: str, new: str) -> None:
+    """Let `new` run all that only `old` and its peer could run."""
+    _end_ban(cib, parts.name)
+    mirror = mirror_of(cib, parts.service)
+    for each in (parts.clone, parts.service, *([mirror.clone] if mirror else ())):
+        if (limit := only_on(cib, each)) is not None and old != new:
+            nodes = dict.fromkeys(new if node == old else node for node in _named_in(limit))
+            resources.keep_on(Configuration(cib, cib), each, list(nodes))
 
 
 def leave(cib: _Element, parts: Parts, phase: Phase, home: str) -> None:
@@ -168,6 +251,19 @@ def remove_drbd(cib: _Element, parts: Parts) -> None:
         _delete(cib, clone, *(each.get("id", "") for each in resource_in(cib, clone).iter("primitive")))
 
 
+def _end_ban(cib: _Element, name: str) -> None:
+    if disk := new_disk(cib, name):
+        _delete(cib, _NEW_DISK.format(name) + disk)
+
+
+def _followed_by(cib: _Element, service: str) -> set[str | None]:
+    return {each.get("with-rsc") for each in cib.iter("rsc_colocation") if each.get("rsc") == service}
+
+
+def _primitives(cib: _Element) -> list[_Element]:
+    return cib.findall("configuration/resources//primitive")
+
+
 def _parts(cib: _Element, name: str, service: str, phase: Phase, home: str = "") -> Parts:
     mount, clone = _mounts(cib).get(name), _clone(cib, name)
     folders = () if mount is None else tuple(claims.words(Reader(cib).parameter(mount, "folders").text))
@@ -176,8 +272,8 @@ def _parts(cib: _Element, name: str, service: str, phase: Phase, home: str = "")
 
 
 def _mounts(cib: _Element) -> dict[str, _Element]:
-    settings, primitives = Reader(cib), cib.iterfind("configuration/resources//primitive")
-    own = (each for each in primitives if claims.uses(settings, each, known.VOLUME))
+    settings = Reader(cib)
+    own = (each for each in _primitives(cib) if claims.uses(settings, each, known.VOLUME))
     return {settings.parameter(each, "volume").text: each for each in own}
 
 

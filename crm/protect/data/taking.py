@@ -19,103 +19,46 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
+from agents.folders.scope import is_within
 from agents.known import Kind
+from agents.systemd import unit_name
 from agents.volumes import facts
 from agents.volumes.facts import Order, Room, Volume
-from crm.api.errors import ApiError
-from crm.cib import addresses, claims
+from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.editing.configuration import Configuration
 from crm.policy.forecast import rounds
-from crm.protect import nodes as applications
 from crm.protect import obstacles, taking
-from crm.protect.data import choices, moving, nodes, resources
+from crm.protect.data import adding, choices, moving, nodes, resources
 from crm.protect.data.moving import Move
 from crm.protect.data.resources import Parts, Phase
-from crm.protect.service import Service, allowed, services
+from crm.protect.data.subject import Subject, open_link, survey, unable
+from crm.protect.folders.resources import mirror_of
+from crm.protect.guests import hosts as guest_hosts
+from crm.protect.guests import taking as guests
+from crm.protect.guests.resources import named as named_guest
+from crm.protect.service import allowed, services
+from crm.protect.wish import Wish
 from crm.protect.work import refusal
-from crm.verbs import catching_up, fence_reach, hands_off, replication
+from crm.verbs import hands_off
 from crm.verbs.documents import DocumentTarget
-from crm.verbs.lifecycle import resource_in, settle
+from crm.verbs.lifecycle import resource_in
 from crm.verbs.replication import size_text
-from crm.verbs.resources import find, places, state_in, state_of
+from crm.verbs.resources import find, places, state_in
 from crm.verbs.target import edit
 from crm.wizards.recipes import WizardError
-from crm.work import driver
-from crm.work.plan import Action, Report, Run, Work
+from crm.work.plan import Action, Run, Work
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
     from crm.policy.model import ClusterState
     from crm.protect.data.wish import DataWish
+    from crm.protect.guests.wish import GuestWish
     from crm.protect.nodes import Survey
-    from crm.protect.wish import Wish
     from crm.verbs.target import Target
-
-OPEN_PORTS_S: Final = 120
-"""Time for the service to open its ports again, before the proof asks it."""
-CURRENT_S: Final = 30
-"""Time for the status to learn that the spare has all data."""
-
-
-@dataclass(frozen=True, slots=True)
-class Subject:
-    """The service with its volume. `order` has its folders, and the units that get the guard."""
-
-    name: str
-    base: Work
-    line: str
-    order: Order
-    nodes: tuple[str, ...]
-    found: Survey
-
-    def guarding(self, node: str) -> Action:
-        text = f"Let {self.name} start only on its volume on {node}."
-        return Action(text, lambda run: nodes.change(run.target, node, "guard", self.order), "")
-
-    def prove(self, run: Run) -> Report:
-        settle(run.target)
-        catching_up.wait(lambda: self._closed(run.target), OPEN_PORTS_S)
-        kept = {node: nodes.change(run.target, node, "tidy", self.order)["kept"] for node in self._online}
-        catching_up.wait(lambda: " ".join(self._copies(run.target, safe=False)), CURRENT_S)
-        remaining = (
-            *self._copies(run.target, safe=False),
-            *(
-                f"{node} keeps what was there before. To discard it, there:  {shlex.join(('rm', '-r', *paths))}"
-                for node, paths in kept.items()
-                if paths
-            ),
-            "DRBD does not encrypt what it sends, and a mirror is no backup:  crm help guide/data",
-        )
-        proven = self.base.proof(run) if self.base.proof else Report(())
-        return proven.followed_by(Report(tuple(self._copies(run.target, safe=True)), remaining=remaining))
-
-    @property
-    def _online(self) -> list[str]:
-        return [node for node in self.nodes if node in self.found.machines]
-
-    def _closed(self, target: Target) -> str:
-        def ports(found: Survey) -> set[int]:
-            return {port for unit in self.order.units for each in found.of(unit).values() for _, port in each.listens}
-
-        state = state_of(target)
-        if not ports(self.found) or not places(find(state, self.name)):
-            return ""
-        now = applications.survey(target, state, self.order.units)
-        # Some ports differ with each start.
-        return self.name if len(ports(now)) < len(ports(self.found)) else ""
-
-    def _copies(self, target: Target, *, safe: bool) -> Iterator[str]:
-        state = state_of(target)
-        parts = resources.of_service(state.cib, self.name)
-        own = {each.id.partition(":")[0] for each in find(state, parts.clone).leaves()} if parts and parts.clone else ()
-        for each in replication.read(state, target.call("status")):
-            if each.instance in own and each.progress.is_safe == safe:
-                folders = ", ".join(self.order.folders)
-                yield f"{each.node} has each flushed write to {folders}." if safe else f"{each.node} {each.text}."
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +72,7 @@ class SetUp:
     has_clone: bool
 
     def work(self, hosts: choices.Hosts) -> Work:
-        subject, move, base = self.subject, self.move, self.subject.base
+        subject, move = self.subject, self.move
         folders, one = ", ".join(subject.order.folders), self.volumes[move.home]
         spare = next(node for node in subject.nodes if node != move.home)
         steps = [
@@ -141,17 +84,7 @@ class SetUp:
             steps.append(f"{spare} sets aside what it has there.")
         devices = ((node, self.volumes[node]) for node in self.fresh if self.volumes[node].room == Room.DEVICE)
         questions = [f"{each.place} of {node} will be overwritten." for node, each in devices]
-        if any(map(subject.found.running, subject.order.units)):
-            questions.append(f"{subject.name} will stop while its last changes are copied.")
-        return replace(
-            base,
-            line=subject.line,
-            steps=(*base.steps, *steps),
-            questions=(*base.questions, *questions),
-            actions=tuple(self._actions(spare)),
-            edit=self._switch,
-            proof=subject.prove,
-        )
+        return subject.work(steps, (*questions, *subject.interruption), tuple(self._actions(spare)), self._switch)
 
     def assume(self, cib: _Element, now_s: int) -> None:
         """Change a configuration to what it will be, and its status to what it is before the last transaction."""
@@ -172,8 +105,7 @@ class SetUp:
             secret = secrets.token_hex(24)
             yield from (self._creating(node, secret) for node in subject.nodes)
             yield Action("Connect DRBD.", lambda run: nodes.change(run.target, home, "join", order), "")
-        # Each action of the service's own plan is listed, so that a change of that plan is noticed.
-        yield Action(" ".join(("Protect it.", *(each.text for each in subject.base.actions))), self._protect, "")
+        yield subject.protecting(self._begin)
         stays = (
             f"{subject.name} stays on {home}, with its original data and without a failover. "
             f"To give up:  crm unprotect {subject.name}"
@@ -198,26 +130,13 @@ class SetUp:
         text = f"Prepare {choices.described(volume)} on {node}."
         return Action(text, create, lambda run: nodes.change(run.target, node, step, order), owners)
 
-    def _protect(self, run: Run) -> None:
+    def _begin(self, cib: _Element) -> None:
         subject, home = self.subject, self.move.home
-
-        def begin(cib: _Element) -> None:
-            if subject.base.edit:
-                subject.base.edit(cib)
-            parts = resources.of_service(cib, subject.name)
-            moved = any(each.node != home for each in places(find(state_in(cib), subject.name)))
-            if moved or (parts and (parts.phase, parts.home) != (Phase.FILLING, home)):
-                raise WizardError(f"{subject.name} has moved meanwhile")
-            resources.begin(cib, subject.order.name, subject.name, home, subject.nodes)
-
-        again = f"To go on:  {subject.line}"  # The outer plan says that.
-        try:
-            driver.perform(replace(subject.base, line=subject.line, edit=begin, proof=None), run)
-        except ApiError as error:
-            raise ApiError(error.code, error.message.removesuffix(f"\n{again}"), error.items, error.details) from None
-        except KeyboardInterrupt as error:
-            error.__notes__ = [each for each in getattr(error, "__notes__", ()) if each != again]
-            raise
+        parts = resources.of_service(cib, subject.name)
+        moved = any(each.node != home for each in places(find(state_in(cib), subject.name)))
+        if moved or (parts and (parts.phase, parts.home) != (Phase.FILLING, home)):
+            raise WizardError(f"{subject.name} has moved meanwhile")
+        resources.begin(cib, subject.order.name, subject.name, home, subject.nodes)
 
     def _mount(self, run: Run) -> None:
         service, home, order = self.subject.name, self.move.home, self.subject.order
@@ -231,59 +150,111 @@ class SetUp:
         resources.serve(cib, self.subject.order.name, self.subject.name, self.subject.order.folders)
 
 
-def plan(target: Target, configuration: Configuration, wish: Wish, data: DataWish) -> Work:
-    """Plan `crm protect` for units that have a volume, get one, or do without. Raise WizardError with all problems."""
+def plan(target: Target, configuration: Configuration, wish: Wish | GuestWish, data: DataWish) -> Work:
+    """Plan `crm protect` for a service that has a volume, gets one, or does without. Raise WizardError."""
     # The stop of an interrupted command would make it seem that no node may run the service.
-    cib = deepcopy(configuration.base)
-    for service in (each for each in services(cib) if each.name == wish.name or each.units.keys() & wish.units):
-        if begun := resources.of_service(cib, service.name):
-            resources.let_run(cib, begun.name)
-            resources.let_run(configuration.root, begun.name)
-    base = taking.plan(
-        target, Configuration(cib, configuration.root), wish, (*data.folders, *resources.folders_in(cib))
-    )
+    cib, meant = deepcopy(configuration.base), _meant(configuration.base, wish)
+    for begun in filter(None, (resources.of_service(cib, each) for each in meant)):
+        resources.let_run(cib, begun.name)
+        resources.let_run(configuration.root, begun.name)
+    mounted, planned = (*data.folders, *resources.folders_in(cib)), Configuration(cib, configuration.root)
+    if isinstance(wish, Wish):
+        base = taking.plan(target, planned, _for_units(cib, meant, wish, data), mounted)
+    else:
+        base = guests.plan(target, planned, wish, mounted)
     name, parts = base.name, resources.of_service(cib, base.name)
     if parts is None and not data.folders:
         return base
-    if parts and parts.phase in (Phase.RETURNED, Phase.GIVEN_UP):
-        raise refusal(name, [f"it is half way back to plain folders; first finish that:  crm unprotect {name}"])
-    if parts and parts.phase is Phase.SERVING and resources.holder(configuration.base, parts.name):
-        raise refusal(name, [f"it is stopped for the way back to plain folders; finish that:  crm unprotect {name}"])
-    if parts and parts.phase is Phase.FILLING and not data.folders:
-        raise refusal(name, [f"its data are half way to a volume; repeat that command, or:  crm unprotect {name}"])
     state = state_in(cib)
     members = [node.name for node in state.nodes if not node.is_remote]
     pair = parts.nodes if parts and parts.nodes else tuple(allowed(configuration.root, name, members))
-    folders = parts.folders if parts and parts.phase is Phase.SERVING else data.folders
-    if problems := list(_mistakes(configuration.root, name, parts, pair, data)):
+    present = parts.folders if parts and parts.phase in (Phase.SERVING, Phase.ADDING) else ()
+    new = [each for each in data.folders if not any(is_within(each, folder) for folder in present)]
+    unfinished = list(_unfinished(configuration.base, parts, data)) if parts else []
+    if problems := unfinished or list(_mistakes(configuration.root, name, parts, pair, data, (present, new))):
         raise refusal(name, problems)
-    order, found = survey(target, state, configuration.root, name, Order(parts.name if parts else name, folders))
-    subject = Subject(name, base, f"{base.line} {shlex.join(data.words)}".rstrip(), order, pair, found)
-    if parts and parts.phase is Phase.SERVING:
-        guards = (subject.guarding(node) for node in pair if node in found.machines)
-        return replace(base, line=subject.line, actions=(*guards, *base.actions), proof=subject.prove)
+    order, found = survey(
+        target, state, configuration.root, name, Order(parts.name if parts else name, (*present, *new))
+    )
+    line = f"{base.line} {shlex.join(data.words)}".rstrip()
+    subject = Subject(name, base, line, order, pair, found, _running(target, wish, order, found))
+    if parts and present and not new:
+        return adding.giving_up(subject, parts)
     if problems := list(dict.fromkeys(_of_cluster(state, subject))):
         raise refusal(name, problems)
+    if parts and present:
+        return adding.plan(target, configuration.root, subject, parts, new, cib)
     hosts = {node: nodes.inspect(target, node, replace(order, device=data.device_of(node))) for node in pair}
     made = _decide(target, configuration.root, subject, parts, hosts, data)
     made.assume(configuration.root, state.now)
     return made.work(hosts)
 
 
-def survey(target: Target, state: ClusterState, cib: _Element, service: str, order: Order) -> tuple[Order, Survey]:
-    """Return the order with all units that run the service's programs, and what the nodes say about them."""
-    units = list(Service.of(Reader(cib), resource_in(cib, service)).units)
-    found = applications.survey(target, state, units)
-    if parts := {part for unit in units for each in found.of(unit).values() for part in each.parts} - set(units):
-        found = applications.survey(target, state, units := [*units, *sorted(parts)])
-    return replace(order, units=units), found
+def _meant(cib: _Element, wish: Wish | GuestWish) -> list[str]:
+    """Return the present services that a wish is about."""
+    if isinstance(wish, Wish):
+        return [each.name for each in services(cib) if wish.is_about(each)]
+    return [guest.service.name for guest in filter(None, [named_guest(cib, wish.agent, wish.name)])]
 
 
-def _mistakes(cib: _Element, name: str, parts: Parts | None, pair: Sequence[str], data: DataWish) -> Iterator[str]:
-    if parts and parts.phase is Phase.SERVING:
-        if new := [each for each in data.folders if each not in parts.folders]:
-            yield f"its volume has {', '.join(parts.folders)}; to add {new[0]}, first:  crm unprotect {name}"
-        return
+def _for_units(cib: _Element, meant: Sequence[str], wish: Wish, data: DataWish) -> Wish:
+    """Return a wish that names a unit in place of its service, and ends the mirror of what goes onto the volume."""
+    named = (
+        each for each in services(cib) if wish.units == (unit_name(each.name),) and wish.units[0] not in each.units
+    )
+    if (service := next(named, None)) and (data.folders or resources.of_service(cib, service.name)):
+        if service.units:
+            wish = replace(wish, units=tuple(service.units))
+        elif data.folders:
+            raise refusal(service.name, ["it has no systemd unit; expected a service with units, or --container NAME"])
+    mirrored = mirror.listed("paths") if (mirror := mirror_of(cib, *meant)) else ()
+    moved = [each for each in mirrored if any(is_within(each, folder) for folder in data.folders)]
+    return replace(wish, folders=replace(wish.folders, removed=tuple(dict.fromkeys((*wish.folders.removed, *moved)))))
+
+
+def _running(target: Target, wish: Wish | GuestWish, order: Order, found: Survey) -> tuple[str, ...]:
+    if isinstance(wish, Wish):
+        return tuple(dict.fromkeys(node for unit in order.units for node in found.running(unit)))
+    copies = guest_hosts.copies(target, found.machines, wish.agent, wish.name)
+    return tuple(node for node, each in copies.items() if each.running)
+
+
+def _unfinished(cib: _Element, parts: Parts, data: DataWish) -> Iterator[str]:
+    name = parts.service
+    if parts.phase in (Phase.RETURNED, Phase.GIVEN_UP):
+        yield f"it is half way back to plain folders; first finish that:  crm unprotect {name}"
+    elif parts.phase is Phase.SERVING and resources.holder(cib, parts.name):
+        yield f"it is stopped for the way back to plain folders; finish that:  crm unprotect {name}"
+    elif parts.phase is Phase.FILLING and not data.folders:
+        yield f"its data are half way to a volume; repeat that command, or:  crm unprotect {name}"
+
+
+def _mistakes(
+    cib: _Element,
+    name: str,
+    parts: Parts | None,
+    pair: Sequence[str],
+    data: DataWish,
+    folders: tuple[Sequence[str], Sequence[str]],
+) -> Iterator[str]:
+    """`folders`: those that the volume has, and the new ones."""
+    present, new = folders
+    if present:
+        for each in (each for each in present if any(is_within(each, folder) for folder in new)):
+            yield f"{each} is on its volume, so no folder above it can be added; first:  crm unprotect {name}"
+    else:
+        yield from _of_new_volume(cib, name, parts, pair, data)
+    kinds, settings = (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT, Kind.DATA_FOLDER), Reader(cib)
+    for element in cib.iterfind("configuration/resources//primitive"):
+        for claim in (each for each in claims.of(settings, element) if each.kind in kinds):
+            if claim.value not in present and any(facts.overlap(claim.value, each) for each in new):
+                remedy = f"; expected --data {claim.value}"
+                if any(is_within(claim.value, each) for each in new):
+                    remedy = f"; first:  crm protect {name} --no-folder {claim.value}"
+                yield f"{claim.value} belongs to {element.get('id')}{remedy * (claim.kind is Kind.MIRRORED_FOLDER)}"
+
+
+def _of_new_volume(cib: _Element, name: str, parts: Parts | None, pair: Sequence[str], data: DataWish) -> Iterator[str]:
     if len(pair) != 2:
         yield f"a volume has two nodes, and {name} may run on {', '.join(pair)}; expected --node NODE --node NODE"
     yield from (
@@ -291,29 +262,13 @@ def _mistakes(cib: _Element, name: str, parts: Parts | None, pair: Sequence[str]
     )
     if not facts.NAME.fullmatch(name) or (parts is None and resources.is_taken(cib, name)):
         yield f"a volume cannot be called {name}; expected another --name"
-    if not Service.of(Reader(cib), resource_in(cib, name)).units:
-        yield "it has no systemd unit; expected a service with units"
     if data.size and all(map(data.device_of, pair)):
         yield "a volume fills its devices; expected no --data-size"
-    kinds, settings = (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT, Kind.DATA_FOLDER), Reader(cib)
-    for element in cib.iterfind("configuration/resources//primitive"):
-        for claim in (each for each in claims.of(settings, element) if each.kind in kinds):
-            if any(facts.overlap(claim.value, each) for each in data.folders):
-                remedy = f"; expected --no-folder {claim.value}" if claim.kind is Kind.MIRRORED_FOLDER else ""
-                yield f"{claim.value} belongs to {element.get('id')}{remedy}"
 
 
 def _of_cluster(state: ClusterState, subject: Subject) -> Iterator[str]:
     yield from obstacles.of_cluster(state)
-    if not state.options.fencing_enabled:
-        yield "fencing is off, so both nodes could write to their copies; first run:  crm fencing setup"
-    for node in (each for each in state.nodes if each.name in subject.nodes):
-        if node.name in fence_reach.not_fenceable(state.cib, state.now):
-            yield f"no device can fence {node.name}; see:  crm fencing check"
-        if node.name not in subject.found.machines:
-            yield f"{node.name} is offline, and both nodes are needed"
-        elif node.standby or node.maintenance:
-            yield f"{node.name} is in standby or maintenance, and both nodes are needed; see:  crm status"
+    yield from unable(state, subject.nodes)
     if any(each.id == subject.name for each in state.resources) and (why := hands_off.reason(state.cib, subject.name)):
         yield f"the cluster cannot stop it: {why}"
 
@@ -322,8 +277,7 @@ def _decide(
     target: Target, cib: _Element, subject: Subject, parts: Parts | None, hosts: choices.Hosts, data: DataWish
 ) -> SetUp:
     name, order = subject.name, subject.order
-    running = list(dict.fromkeys(node for unit in order.units for node in subject.found.running(unit)))
-    home, doubt = choices.source(hosts, running, parts.home if parts else data.source)
+    home, doubt = choices.source(hosts, subject.running, parts.home if parts else data.source)
     problems = [*choices.unfit(hosts), *filter(None, [doubt])]
     if parts is None:
         problems += [
@@ -344,10 +298,9 @@ def _volumes(
     target: Target, cib: _Element, subject: Subject, hosts: choices.Hosts, data: DataWish, needed: int
 ) -> dict[str, Volume]:
     """Return each node's part. What an interrupted command has begun stays as it is."""
-    settings, primitives = Reader(cib), list(cib.iterfind("configuration/resources//primitive"))
-    groups = {claims.first(settings, each, Kind.VOLUME_GROUP) for each in primitives}
     begun = {node: each.volume for node, each in hosts.items() if each.volume}
-    rooms = {node: choices.room(each, data, needed, groups) for node, each in hosts.items() if node not in begun}
+    sizes, groups = choices.sizes(data.size_bytes, needed), resources.volume_groups(cib)
+    rooms = {node: choices.room(each, *sizes, groups) for node, each in hosts.items() if node not in begun}
     problems = [f"{node}: {each}" for node, each in rooms.items() if isinstance(each, str)]
     for node, each in begun.items():
         is_other = each.id != next(iter(begun.values())).id or set(each.addresses) != set(hosts)
@@ -358,12 +311,8 @@ def _volumes(
     model = next(iter(begun.values()), None)
     if model is None:
         minor, port = choices.numbers(hosts)
-        links = choices.links(hosts, {ip for each in primitives for ip in addresses.possible(settings, each)})
-        if not links:
-            raise refusal(subject.name, [f"{' and '.join(hosts)} share no network; add their names to /etc/hosts"])
-        if (link := nodes.open_link(target, subject.order.name, links, port)) is None:
-            tried = " or ".join(" and ".join(each.values()) for each in links)
-            raise refusal(subject.name, [f"TCP port {port} is closed between {tried}; open it in both firewalls"])
+        links = choices.links(hosts, resources.floating(cib))
+        link = open_link(target, subject.name, Order(subject.order.name, port=port), links, list(hosts))
         model = Volume(subject.order.name, secrets.token_hex(4), minor, port, link, Room.FILE, "", 0)
     chosen = {node: each for node, each in rooms.items() if not isinstance(each, str)}
     made = {

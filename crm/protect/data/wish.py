@@ -43,8 +43,7 @@ class DataWish:
 
     @property
     def size_bytes(self) -> int:
-        found = _SIZE.fullmatch(self.size)
-        return int(found[1]) << {"M": 20, "G": 30, "T": 40}[found[2].upper()] if found else 0
+        return size_bytes(self.size) if self.size else 0
 
     @property
     def named_nodes(self) -> list[str]:
@@ -63,6 +62,12 @@ class DataWish:
             "--source": [self.source],
         }
         return [word for option, values in options.items() for value in values if value for word in (option, value)]
+
+
+def size_bytes(text: str) -> int:
+    if not (found := _SIZE.fullmatch(text)):
+        raise WizardError(f"the size is {text!r}; expected one such as 500M or 20G")
+    return int(found[1]) << {"M": 20, "G": 30, "T": 40}[found[2].upper()]
 
 
 def _split(device: str) -> tuple[str, str]:

@@ -82,7 +82,7 @@ class Arrangement:
         texts = (
             f"{each} is a store: it stays open to be rewritten in place. {words.STORE_RISK}." for each in self.stores
         )
-        doubt = f"A store belongs on DRBD ({words.STORE_RECIPE}). Mirror it all the same?" if self.adds_store else ""
+        doubt = f"A store needs --data ({words.STORE_GUIDE}). Mirror it all the same?" if self.adds_store else ""
         return replace(work, warnings=(*work.warnings, *texts), doubt=doubt)
 
     def assume(self, configuration: Configuration, now_s: int) -> None:
@@ -148,9 +148,8 @@ class Arrangement:
         done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
         behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
         loss = "A crash loses the files of the last moments, and a mirror is no backup."
-        stores = (
-            f"A crash can corrupt the store {each}. Move it to DRBD:  {words.STORE_RECIPE}" for each in self.stores
-        )
+        moves = {each: words.move_of(each, self.scope.roots, self.mirror.listed("units")) for each in self.stores}
+        stores = (f"A crash can corrupt the store {each}. Move it to DRBD:  {line}" for each, line in moves.items())
         return Report(tuple(done), remaining=(*behind, *self.remaining, *stores, loss))
 
     def _cannot_start(self, state: ClusterState) -> bool:

@@ -9,12 +9,13 @@ runs on another node.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from agents.conditions.client import public_checks
+from agents.folders.scope import is_within
 from agents.guests import run_line
 from agents.guests.facts import CONTAINER, MACHINE, Copy, Order
 from crm.api.node_names import spelled
@@ -92,7 +93,7 @@ class Takeover:
 class _Inquiry:
     """What the configuration and the nodes say about a guest. Raise WizardError if it is unclear which one is meant."""
 
-    def __init__(self, target: Target, state: ClusterState, wish: GuestWish) -> None:
+    def __init__(self, target: Target, state: ClusterState, wish: GuestWish, mounted: Sequence[str]) -> None:
         self.state, self.wish, cib = state, wish, state.cib
         self.present = present = resources.named(cib, wish.agent, wish.name)
         self.is_new = present is None or constraint(cib, LEAVING.format(present.id)) is not None
@@ -114,6 +115,7 @@ class _Inquiry:
         self.hosts = hosts.fitness(target, list(self.found.only(meant).machines), order, live=live)
         self.stores = resources.stores(cib, judgement.paths(self.hosts))
         self.moving = [path for path, each in self.stores.items() if not each.everywhere]
+        self.moving += [path for path in judgement.paths(self.hosts) if any(is_within(path, top) for top in mounted)]
         self.live = live and not self.moving
         self.unshared = list(judgement.unshared(self.hosts, self.moving)) if len(meant) > 1 else []
 
@@ -188,12 +190,15 @@ class _Inquiry:
         return Design(wish.agent, wish.name, changed, self.live, wish.ip, wish.nodes or only, stores)
 
 
-def plan(target: Target, configuration: Configuration, wish: GuestWish) -> Work:
-    """Check all nodes, and write the guest into `configuration`. Raise WizardError with all problems."""
+def plan(target: Target, configuration: Configuration, wish: GuestWish, mounted: Sequence[str] = ()) -> Work:
+    """Check all nodes, and write the guest into `configuration`. Raise WizardError with all problems.
+
+    `mounted`: the folders that a volume brings to each node.
+    """
     state = state_in(configuration.base)
     members = [node.name for node in state.nodes if not node.is_remote]
     wish = replace(wish.checked(), nodes=tuple(spelled(name, members) for name in wish.nodes))
-    asked = _Inquiry(target, state, wish)
+    asked = _Inquiry(target, state, wish, mounted)
     if problems := dict.fromkeys(asked.problems()):
         raise refusal(wish.name, problems)
     guest = resources.write(configuration, asked.design())

@@ -39,7 +39,7 @@ EXAMPLES: Final[dict[str, dict[str, dict[str, str]]]] = {
 GROUPS: Final[dict[str, dict[str, str]]] = {
     "": {
         "Set up": "cluster fencing protect drill unprotect alert script lab",
-        "Every day": "status why events resource node maintenance database files configure rehearse console help",
+        "Every day": "status why events resource node maintenance database data files configure rehearse console help",
     },
     "cluster": {
         "Look": "health status quorum links doctor check metrics wait",
@@ -77,6 +77,7 @@ SUMMARIES: Final = {
     "node": "Nodes: standby, maintenance, fencing, attributes.",
     "maintenance": "Stop managing the cluster, a resource or a node for a time.",
     "database": "Look after the copies of a PostgreSQL or MariaDB database.",
+    "data": "Grow, compare and repair the volumes of crm protect --data.",
     "files": "List, restore and discard the files that mirrored folders keep.",
     "configure": "Show and change the configuration.",
     "rehearse": "Show what each single fault would do to the services.",

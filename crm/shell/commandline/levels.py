@@ -10,6 +10,7 @@ LEVELS: Final[dict[str, str]] = {
     "resource": "crm.shell.commands.resource",
     "node": "crm.shell.commands.node",
     "database": "crm.shell.commands.database",
+    "data": "crm.shell.commands.data",
     "files": "crm.shell.commands.files",
     "fencing": "crm.shell.commands.fencing",
     "maintenance": "crm.shell.commands.maintenance",

@@ -27,6 +27,7 @@ ALLOWED: Final[Mapping[str, str]] = {
     ),
     "node": "list show server delete",
     "database": "status set reset copy restore restart",
+    "data": "status grow compare repair keep replace",
     "files": "list",
     "fencing": "check history setup",
     "alert": "add",

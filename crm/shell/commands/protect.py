@@ -140,7 +140,7 @@ def protect(
     options = _pairs(publish=publish, volume=volume, env=env)
     _refuse(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
-        (data and not units, "--data is only for units"),
+        (data and vm, "--data is only for units and containers"),
         ((checks or no_check or name) and not units, "--check, --no-check and --name are only for units"),
         ((as_proposed or test is not None) and not units, "--as-proposed and --test are only for units"),
         ((image or options) and not container, "--image, --publish, --volume and --env need --container"),
@@ -170,14 +170,14 @@ def _pairs(**options: _Words) -> tuple[tuple[str, str], ...]:
 
 def _fulfil(context: typer.Context, wish: Wish | GuestWish, data: DataWish, *, as_json: bool, accepted: bool) -> None:
     from crm.protect import proposal
-    from crm.protect.guests import taking as guests
+    from crm.protect.data import taking
     from crm.protect.wish import Wish
     from crm.shell.working import Dialog, carry_out
 
     plan = (
         partial(proposal.plan, wish=wish, data=data, accepted=accepted)
         if isinstance(wish, Wish)
-        else partial(guests.plan, wish=wish)
+        else partial(taking.plan, wish=wish, data=data)
     )
     work = carry_out(Dialog(shell := shell_of(context), "Still unprotected:"), plan, as_json=as_json)
     (shell.warn if as_json else shell.say)(f"To prove the failover by doing it:  crm drill {work.name}")

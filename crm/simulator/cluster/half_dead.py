@@ -130,6 +130,10 @@ class HalfDeath:
             if world.now > until_ms:
                 raise Violation(f"the service has not left {home.name} within {LIMITS_MS[fault]} ms of {fault}")
             world.run_for(STEP_MS)
+            if world.power.cuts > cuts:  # It can boot before the service has started elsewhere, and then gets it again.
+                self.set(home, fault, False)
+                if self.place(APPLICATION):
+                    break
         if world.power.cuts - cuts != (fault == "disk_hangs"):
             raise Violation(f"{world.power.cuts - cuts} machines were fenced for {fault}")
         if fault == "disk_hangs":

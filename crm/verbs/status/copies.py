@@ -23,6 +23,13 @@ from crm.verbs.status.of_copies import finding
 from crm.verbs.status.remedy import Remedy, Step
 
 _GUIDE: Final = "crm help guide/replication"
+_OF_VOLUME: Final[Mapping[str, tuple[str, str]]] = {
+    State.RESYNC: ("To watch the progress", "crm data status {}"),
+    State.DIFFERS: ("To send it the blocks of the primary", "crm data repair {}"),
+    State.STANDALONE: ("To connect it", "crm data repair {}"),
+    State.BAD_DISK: ("See dmesg there. To give it a new disk", "crm data replace {} {}"),
+}
+"""The remedies for a spare of `crm protect --data`, by its state."""
 
 
 def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
@@ -52,6 +59,8 @@ def bans(data: Copies) -> Iterator[Finding]:
         repair = (
             "Repair the replication link, if drbdadm status shows no resync" if runs else f"Bring {ban.holders} back"
         )
+        if runs and data.volume:
+            repair = f"Repair the replication link, if crm data status {data.volume} shows no resync"
         if _split(data):
             repair = "Resolve the split brain, as crm status describes"
         remedy = Step(f"{repair}. DRBD removes the constraint by itself when all nodes have the data.")
@@ -84,6 +93,10 @@ def _split_brain(data: Copies) -> Iterator[Finding]:
         ),
         Step(f"Then, on {kept}", f"drbdadm adjust {device}", node=kept),
     )
+    if data.volume:
+        chosen = kept if kept in nodes else "NODE"
+        keeping = Step(f"To keep those of {kept}", f"crm data keep {data.volume} {chosen}")
+        remedy = Remedy(Step("One side has to lose its changes."), keeping)
     yield finding(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
 
 
@@ -135,6 +148,9 @@ def _unsafe(data: Copies, standby: Standby) -> Finding:
     if data.agent == records.FOLDERS:
         reason = f"{state}. It may lack files of {standby.primary}"
         return finding(data, Code.REPLICA_BEHIND, reason, folders.remedy_for(data, node))
+    if data.volume and (command := _OF_VOLUME.get(data.drbd_state(node))):
+        remedy = Step(command[0], command[1].format(data.volume, standby.node))
+        return finding(data, Code.REPLICA_BEHIND, f"{state}. It may lack data of {standby.primary}", remedy)
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
         remedy = Step(

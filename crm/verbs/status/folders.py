@@ -8,6 +8,7 @@ from typing import Final
 
 from agents.folders import words
 from agents.folders.words import Condition, Loss
+from crm.cib import claims
 from crm.commands.findings import Accept
 from crm.commands.switchover import Switchover
 from crm.health.codes import Code
@@ -21,7 +22,6 @@ from crm.verbs.status.remedy import Remedy, Step
 
 _CORRECT: Final = Step("Correct that. The files are tried again by themselves.")
 """It does not advise --exclude, because any such file may be a part of a store."""
-_MOVE: Final = Step("Move the store out of the mirrored folder, to DRBD", words.STORE_RECIPE)
 
 
 def warnings(data: Copies) -> Iterator[Finding]:
@@ -52,7 +52,9 @@ def warnings(data: Copies) -> Iterator[Finding]:
                 data,
                 Code.FILES_NOT_COPIED,
                 f"{node.name} {trouble}",
-                _MOVE if _names_store(data, trouble) else _CORRECT,
+                next(
+                    (_move(data, each) for each in folders.stores(data.name, data.running) if each in trouble), _CORRECT
+                ),
                 node=node.name,
                 condition=role,
             )
@@ -67,12 +69,13 @@ def _stores(data: Copies) -> Iterator[Finding]:
     """Yield findings without a node, so that an acceptance outlasts a failover."""
     for path in folders.stores(data.name, data.running):
         reason = f"{path} is a store that is rewritten in place. {words.STORE_RISK}"
-        found = finding(data, Code.STORE_IN_MIRROR, reason, _MOVE, item=path)
-        yield replace(found, remedy=Remedy(_MOVE, Step("To accept the risk", Accept(found.id))))
+        found = finding(data, Code.STORE_IN_MIRROR, reason, _move(data, path), item=path)
+        yield replace(found, remedy=Remedy(_move(data, path), Step("To accept the risk", Accept(found.id))))
 
 
-def _names_store(data: Copies, text: str) -> bool:
-    return any(path in text for path in folders.stores(data.name, data.running))
+def _move(data: Copies, store: str) -> Step:
+    roots, units = (claims.words(data.parameters.get(each, "")) for each in ("paths", "units"))
+    return Step("Move the store out of the mirrored folder, to DRBD", words.move_of(store, roots, units))
 
 
 def losses(state: ClusterState) -> dict[str, Loss]:

@@ -292,8 +292,9 @@ class Share(Client):
     interval_s = 1.0
 
     def _write(self, key: str) -> None:
-        with self._session() as login, smbclient.open_file(f"//{self.address}/share/{key}", "w", **login) as file:
-            file.write(key)
+        with self._session() as login, smbclient.open_file(f"//{self.address}/share/{key}", "wb", 0, **login) as file:
+            file.write(key.encode())
+            file.flush()
 
     def _read(self, keys: list[str]) -> Iterable[str]:
         with self._session() as login:

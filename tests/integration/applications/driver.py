@@ -19,11 +19,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import recording
-from data_faults.clients import enter_network
 from hosting.hosts import Hosts
 from recording import Write
 
-from applications import nodes, page
+from applications import page
 from applications.clients import Client
 from applications.page import Loss, When
 from applications.table import Application
@@ -41,6 +40,7 @@ class Record:
     application: Application
     data: str
     client: Client
+    on_volume: bool
     writes: list[Write] = field(default_factory=list)
     """The attempts of the current step."""
     kept: list[Write] = field(default_factory=list)
@@ -53,17 +53,23 @@ class Record:
 
     @property
     def loss(self) -> Loss:
-        return page.losses()[self.application.name, self.data]
+        return Loss.NOTHING if self.on_volume else page.losses()[self.application.name, self.data]
 
     def served(self, since: float) -> list[Write]:
         return [each for each in recording.acknowledged(self.writes[:]) if each.began > since]
 
 
 class Driver:
-    def __init__(self, hosts: Hosts, applications: Sequence[Application]) -> None:
-        self._hosts, self._applications = hosts, applications
+    """`enter`: puts a thread into the network of the clients. `on_volume`: use the commands with --data."""
+
+    def __init__(
+        self, hosts: Hosts, applications: Sequence[Application], enter: Callable[[], None], *, on_volume: bool = False
+    ) -> None:
+        self._hosts, self._applications, self._enter, self._on_volume = hosts, applications, enter, on_volume
         self._records = [
-            Record(each, data, kind(each.address)) for each in applications for data, kind in each.clients.items()
+            Record(each, data, kind(each.address), on_volume)
+            for each in applications
+            for data, kind in each.clients.items()
         ]
         self._active, self._spare = hosts.lab.nodes
         self._steps = 0
@@ -76,7 +82,8 @@ class Driver:
             said = self._hosts.crm(self._active, "protect", each.service, "--preview", "--json").stdout
             line = json.loads(said)["proposal"] or f"crm protect {each.service}"
             assert line.partition(" --")[0].replace(".service", "").split()[2:] == each.units, line
-            assert sorted(re.findall(r"--folder (\S+)", line)) == sorted(each.folders), line
+            places = [re.findall(r"--(?:folder|data) \S+", text) for text in (line, each.proposed, each.commands)]
+            assert sorted(places[0]) == sorted(places[1 if self._on_volume else 2]), said
 
     def check_quiet(self) -> None:
         """Rotate the logs. Afterwards, new checks must find nothing about state or settings."""
@@ -100,7 +107,8 @@ class Driver:
 
     def protect(self) -> None:
         for each in self._applications:
-            self._hosts.sh(self._active, each.commands)
+            line = each.with_volume.replace("crm ", "crm --force ") if self._on_volume else each.commands
+            self._hosts.sh(self._active, line)
         with self._inside() as threads:
             for record in self._records:
                 threads.submit(record.client.prepare).result()
@@ -125,12 +133,13 @@ class Driver:
             for record, until in zip(self._records, safe, strict=True):
                 record.at_risk = until, cut
             self._await_service(cut, self._repair)
+        for each in (each for each in self._applications if each.intact and self._on_volume):
+            self._hosts.sh(self._active, each.intact)
         self._hosts.boot(self._spare)
         self._await_spare()
 
-    def upgrade(self) -> None:
+    def upgrade(self, install: str) -> None:
         """The node on which the command is typed comes last, so the services end where they were."""
-        install = nodes.installation(self._applications, self._hosts.lab.shared)
         update = page.commands("Upgrades", When.FIRST_NODE).replace("apt-get -y upgrade", f"{install} && sync -f /etc")
         with self._step("upgrade"):
             self._hosts.sh(self._spare, update)
@@ -147,6 +156,10 @@ class Driver:
         matches = [fnmatch.filter(self._stores, each) for each in patterns]
         late = [fnmatch.filter(self._stores, each.late_stores) for each in self._applications]
         assert all(matches) and set().union(*matches, *late) == self._stores, f"expected {patterns}, got {self._stores}"
+
+    def check_volumes(self) -> None:
+        for each in self._applications:
+            assert "are equal" in self._hosts.sh(self._active, f"crm data compare {each.service}")
 
     @contextmanager
     def _step(self, name: str) -> Iterator[None]:
@@ -236,7 +249,8 @@ class Driver:
 
         def problem() -> str:
             copies = self._status()["standbys"]
-            good = [each for each in copies if (each["primary"], each["progress"]) == (self._active, "follows")]
+            wanted = self._active, "current" if self._on_volume else "follows"
+            good = [each for each in copies if (each["primary"], each["progress"]) == wanted]
             return "" if len(good) == expected else f"not all copies follow {self._active}: {copies}"
 
         self._await(problem)
@@ -266,7 +280,7 @@ class Driver:
         return json.loads(self._hosts.crm(self._active, "status", "--json", check=False).stdout)
 
     def _inside(self) -> ThreadPoolExecutor:
-        return ThreadPoolExecutor(len(self._records), initializer=enter_network, initargs=(self._hosts.lab,))
+        return ThreadPoolExecutor(len(self._records), initializer=self._enter)
 
     def _note(self, line: str) -> None:
         self.report.append(line)

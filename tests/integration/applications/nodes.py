@@ -16,6 +16,7 @@ from applications.table import Application
 from crm.lab.layout import Timers
 
 SETTINGS = Path(__file__).with_name("settings")
+VARIABLES = f"LOGIN={clients.USER} PASSWORD={clients.PASSWORD} DOMAIN={clients.DOMAIN}"
 _TIMERS = Timers(keepalive_ms=1000, warntime_ms=4000, deadtime_ms=6000, initdead_ms=20_000)
 
 
@@ -26,7 +27,7 @@ def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
         made = make("apps", systemd=True, forgetting_disks=True, timers=_TIMERS, kind=Hosts)
         assert isinstance(made, Hosts)
         lab = made.lab
-        _download(applications, lab.shared)
+        download(applications, lab.shared)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", lab.shared / "key"], check=True)
         with ThreadPoolExecutor() as threads:
             list(threads.map(lambda node: _install(made, node, applications), lab.nodes))
@@ -49,7 +50,7 @@ def installation(applications: Sequence[Application], folder: Path) -> str:
 
 def settings(name: str) -> str:
     """Return the command that runs a script of `settings/`."""
-    return f"LOGIN={clients.USER} PASSWORD={clients.PASSWORD} DOMAIN={clients.DOMAIN} bash -e {SETTINGS / name}.sh"
+    return f"{VARIABLES} bash -e {SETTINGS / name}.sh"
 
 
 def _apt(applications: Sequence[Application], folder: Path) -> str:
@@ -58,9 +59,9 @@ def _apt(applications: Sequence[Application], folder: Path) -> str:
     return f"apt-get install -qq --reinstall --no-install-recommends -o Acquire::Retries=3 {options} {packages}"
 
 
-def _download(applications: Sequence[Application], folder: Path) -> None:
+def download(applications: Sequence[Application], folder: Path, *more: str) -> None:
     (folder / "partial").mkdir()
-    subprocess.run([*_apt(applications, folder).split(), "--download-only"], check=True)
+    subprocess.run([*_apt(applications, folder).split(), "--download-only", *more], check=True)
     for name in (each.conda for each in applications if each.conda):
         subprocess.run(
             ["micromamba", "create", "-qy", "-p", folder / name, "-c", "conda-forge", "--no-deps", name], check=True
@@ -68,7 +69,7 @@ def _download(applications: Sequence[Application], folder: Path) -> None:
 
 
 def _install(hosts: Hosts, node: str, applications: Sequence[Application]) -> None:
-    hosts.sh(node, f"{settings('node')}\n{installation(applications, hosts.lab.shared)}")
+    hosts.sh(node, f"{settings('node')}\n{settings('ssh')}\n{installation(applications, hosts.lab.shared)}")
     for each in applications:
         hosts.sh(node, f"{settings(each.service)}\n{page.commands(each.name, page.When.EACH_NODE)}")
     hosts.sh(node, "rm /usr/sbin/policy-rc.d; systemctl daemon-reload")

@@ -24,6 +24,7 @@ class When(StrEnum):
 
     EACH_NODE = "On each node"
     FIRST_NODE = "On alpha"
+    WITH_VOLUME = "Or on alpha, with DRBD"
     REPAIR = "On the surviving node"
 
 
@@ -35,6 +36,6 @@ def commands(heading: str, when: When) -> str:
 
 
 def losses() -> dict[tuple[str, str], Loss]:
-    """Return the promise for each application and kind of data."""
-    rows = re.findall(r"(?m)^\| \[(.+?)\]\(#.*? \| (.+?) \| (.+?) \|", PAGE.read_text("utf-8"))
+    """Return what the mirror can lose, for each application and kind of data."""
+    rows = re.findall(r"(?m)^\| \[(.+?)\]\(#.*? \| (.+?) \| .+? \| (.+?) \|", PAGE.read_text("utf-8"))
     return {(name, data): Loss(loss.strip("*")) for name, data, loss in rows}

@@ -26,10 +26,23 @@ class Application:
     """Patterns for the files that the health has to call stores."""
     late_stores: str = ""
     """A pattern for those that are seldom rewritten. The health may name these, too, but no others."""
+    intact: str = ""
+    """A command that succeeds if its store is whole."""
 
     @property
     def commands(self) -> str:
+        """Those for the mirror. The page says how they follow from a command with --data."""
+        return re.sub(r"(?s)(.*--data \S+)", r"\1 --source n1", self.proposed).replace("--data", "--folder")
+
+    @property
+    def proposed(self) -> str:
         return page.commands(self.name, page.When.FIRST_NODE)
+
+    @property
+    def with_volume(self) -> str:
+        """The page's commands with --data; "" if it has none."""
+        other = page.commands(self.name, page.When.WITH_VOLUME)
+        return other or (self.proposed if "--data" in self.proposed else "")
 
     @property
     def units(self) -> list[str]:
@@ -48,6 +61,10 @@ class Application:
         return re.findall(r"--folder (\S+)", self.commands)
 
 
+_SQLITE = (
+    "python3 -c 'import sqlite3, sys; print(*sqlite3.connect(sys.argv[1], 60, uri=True).execute(sys.argv[2]).fetchone())'"
+    " 'file:{}?mode=ro' 'pragma integrity_check' | grep -x ok"
+)
 _ROWS = (
     Application("dnsmasq", "dnsmasq", "dnsmasq", {"leases": clients.Leases}),
     Application(
@@ -57,6 +74,7 @@ _ROWS = (
         {"issues": clients.Issues, "pushes": clients.Pushes},
         conda="gitea",
         stores="*/gitea.db */issues.bleve/* */queues/common/*",
+        intact=_SQLITE.format("/var/lib/gitea/data/gitea.db"),
     ),
     Application("Mosquitto", "mosquitto", "mosquitto", {"retained messages": clients.Retained}),
     Application("OpenLDAP", "slapd", "openldap", {"entries": clients.Entries}, stores="*/data.mdb"),
@@ -67,11 +85,12 @@ _ROWS = (
         "pdns",
         {"records": clients.Records},
         stores="*/pdns.sqlite3",
+        intact=_SQLITE.format("/var/lib/powerdns/pdns.sqlite3"),
     ),
     Application(
         "RabbitMQ", "rabbitmq-server", "rabbitmq", {"durable messages": clients.Queue}, late_stores="*/mnesia/*"
     ),
-    Application("Samba", "samba", clients.USER, {"closed files": clients.Share}, stores="/var/lib/samba/*.tdb"),
+    Application("Samba", "samba", clients.USER, {"flushed files": clients.Share}, stores="/var/lib/samba/*.tdb"),
     Application("Unbound", "unbound", "unbound", {"local names": clients.Names}),
     Application(
         "WordPress",
@@ -84,3 +103,5 @@ _ROWS = (
 APPLICATIONS = {each.name.split()[0].lower(): each for each in _ROWS}
 LABS = ("powerdns,openldap,postfix,mosquitto", "dnsmasq,samba,gitea", "unbound,rabbitmq,wordpress")
 """These applications share their nodes and power cuts, which saves time. Only one of each lab can have port 53."""
+RIGS = ("gitea,powerdns", "openldap,samba", "dnsmasq,rabbitmq")
+"""The same for those that the page puts on a volume (tests/storage)."""

@@ -64,7 +64,7 @@ def test_a_store_is_a_warning_that_stops_no_script(field: str, text: str) -> Non
     nodes = WithFiles(text)
     nodes.more = {field: ["/srv/shop/a"]}
     work = nodes.protect(folders=SHOP)
-    assert "/srv/shop/a is a store" in work.warnings[-1] and "recipes/drbd" in work.doubt and not work.questions
+    assert "/srv/shop/a is a store" in work.warnings[-1] and "needs --data" in work.doubt and not work.questions
     assert not WithFiles(text).protect(folders=SHOP).doubt
 
 

@@ -59,7 +59,7 @@ def test_each_store_is_one_finding_and_no_remedy_excludes_its_parts() -> None:
         ("/srv/a.db", "", True),
         ("/srv/b, c", "", True),
     ]
-    assert "recipes/drbd" in paper.findings()["files-not-copied"] and "--exclude" not in str(paper.findings())
+    assert "where-data-belong" in paper.findings()["files-not-copied"] and "--exclude" not in str(paper.findings())
 
 
 def test_the_alerts_know_how_old_the_files_of_a_failover_may_be() -> None:

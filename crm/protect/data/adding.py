@@ -1,0 +1,90 @@
+"""Adds folders to a volume that serves.
+
+Theory of operation. A pin keeps the service on its node, because only that node has the new folders. They are copied as
+in `taking`, and one transaction gives them to the mount. Until then their originals count. A command without the new
+folders takes the pin back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from crm.protect.data import choices, moving, nodes, resources
+from crm.protect.data.moving import Move
+from crm.protect.data.resources import Parts, Phase
+from crm.protect.work import refusal
+from crm.verbs.replication import size_text
+from crm.verbs.resources import state_in
+from crm.verbs.target import edit
+from crm.wizards.recipes import WizardError
+from crm.work.plan import Action, Run, Work
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.protect.data.subject import Subject
+    from crm.verbs.target import Target
+
+
+def plan(target: Target, cib: _Element, subject: Subject, parts: Parts, new: Sequence[str], now: _Element) -> Work:
+    """`cib` becomes the configuration with the new folders. `now`: the present one, with its status."""
+    name, order = subject.name, replace(subject.order, folders=tuple(new))
+    home = parts.home or next(iter(moving.serving(state_in(now), parts.mount)), "")
+    if not home:
+        raise refusal(name, [f"no node has its volume mounted; see:  crm why {parts.mount}"])
+    hosts = {node: nodes.inspect(target, node, order) for node in subject.nodes}
+    needed, free = choices.data_bytes(hosts[home]), nodes.measure(target, home, parts.name).free_bytes
+    problems = [*choices.unfit(hosts), *choices.of_data(hosts, home)]
+    if parts.phase is Phase.SERVING and free < (least := choices.with_margin(needed)):
+        problems.append(
+            f"its volume has {size_text(free)} free, and the data need {size_text(least)}; "
+            f"first:  crm data grow {name} SIZE"
+        )
+    if problems:
+        raise refusal(name, problems)
+    move = Move(name, home, order, needed, Phase.ADDING, mounted=parts.folders)
+
+    def pin(cib: _Element) -> None:
+        present = resources.of_service(cib, name)
+        if present is None or present.folders != parts.folders or moving.serving(state_in(cib), parts.mount) != [home]:
+            raise WizardError(f"{name} has moved meanwhile")
+        resources.pin(cib, parts.name, name, Phase.ADDING, home)
+
+    def switch(cib: _Element) -> None:
+        move.check(cib)
+        resources.serve(cib, parts.name, name, subject.order.folders)
+
+    def holders(cib: _Element) -> list[str]:
+        return [name] if resources.holder(cib, parts.name) else []
+
+    def actions() -> Iterator[Action]:
+        def unpin(run: Run) -> None:
+            edit(run.target, lambda cib: resources.unpin(cib, parts.name), run.client)
+
+        protecting = subject.protecting(pin)
+        yield replace(protecting, undo=unpin, owners=holders)
+        yield from move.actions("in", lambda run: nodes.change(run.target, home, "cancel", order))
+
+    resources.serve(cib, parts.name, name, subject.order.folders)
+    step = f"{home} copies {', '.join(new)} ({size_text(needed)}) onto the volume, and keeps the original."
+    return subject.work((step,), subject.interruption, tuple(actions()), switch)
+
+
+def giving_up(subject: Subject, parts: Parts) -> Work:
+    """Plan a command that names no new folder. It also writes the guards again."""
+    online = [node for node in subject.nodes if node in subject.found.machines]
+    work = replace(subject.base, line=subject.line, proof=subject.prove)
+    if parts.phase is Phase.SERVING:
+        return replace(work, actions=(*map(subject.guarding, online), *work.actions))
+    if parts.home not in online:
+        raise refusal(subject.name, [f"{parts.home} was adding a folder to its volume, and is offline"])
+
+    def release(cib: _Element) -> None:
+        resources.unpin(cib, parts.name)
+        resources.let_run(cib, parts.name)
+
+    step = f"{subject.name} goes on without the folders that an earlier command was adding."
+    actions = (*map(subject.guarding, online), moving.committing(step, release), *work.actions)
+    return replace(work, steps=(step, *work.steps), actions=actions)
