@@ -29,13 +29,16 @@ def _guard(order: Order) -> None:
 
 
 def _unguard(order: Order) -> None:
-    if (record := records.find(order.name)) and record.guarded:
-        for unit in record.units:
-            records.delete(records.guard_file(unit))
-            with suppress(OSError):
-                records.guard_file(unit).parent.rmdir()
-        records.delete(records.boot_file(order.name))
+    record = records.find(order.name)
+    units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
+    for file in (files := [each for each in map(records.guard_file, units) if each.exists()]):
+        records.delete(file)
+        with suppress(OSError):
+            file.parent.rmdir()
+    records.delete(records.boot_file(order.name))
+    if files or (record and record.units):
         run("systemctl", "daemon-reload")
+    if record and record.guarded:
         records.save(replace(record, units=(), guarded=False))
 
 
@@ -88,6 +91,7 @@ _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "drop_copies": content.drop_copies,
     "put_back": _put_back,
     "remove": partial(_remove, with_disk=False),
+    "drop_disk": lambda order: disks.remove(records.need(order.name), with_disk=False),
     "enlarge": upkeep.enlarge,
     "connect": upkeep.connect,
     "reconnect": upkeep.reconnect,

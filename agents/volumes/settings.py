@@ -9,6 +9,8 @@ from typing import Final
 from agents.volumes.facts import HOME, Room, Volume
 
 HANDLERS: Final = "/usr/lib/drbd"
+_RATES: Final = "resync-rate 20M; c-min-rate 20M; c-max-rate 200M; c-fill-target 1M;"
+"""By default, DRBD slows a resync down to 250 KiB/s while the application writes. The failover would be gone for days."""
 _HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
 
 
@@ -31,7 +33,8 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
         "  verify-alg sha256;",
         *([f"  {fencing}"] if nine else []),
         "}",
-        "options { auto-promote no; }" if nine else f"disk {{ {fencing} }}",
+        *(["options { auto-promote no; }"] if nine else []),
+        f"disk {{ {'' if nine else f'{fencing} '}{_RATES} }}",
         "handlers {",
         f'  fence-peer "{script.format("fence")} --timeout 9999999";',
         f'  {"unfence-peer" if nine else "after-resync-target"} "{script.format("unfence")}";',

@@ -101,6 +101,7 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(VOLUME, "connect", HOUR_S, "let the volume {name} connect on {node}"),
         Step(VOLUME, "reconnect", HOUR_S, "let the volume {name} connect anew on {node}"),
         Step(VOLUME, "discard", HOUR_S, "gave up the changes of {node} to the volume {name} after a split brain"),
+        Step(VOLUME, "drop_disk", HOUR_S, "gave up the disk of the volume {name} on {node}"),
         Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer on {node}"),
         Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),
         Step(VOLUME, "remove", HOUR_S, "removed the settings of the volume {name} from {node}"),

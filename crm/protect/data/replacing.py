@@ -3,7 +3,7 @@
 Theory of operation. The other node has to serve, with all data. It goes on doing so. The order is:
 
 1. A constraint keeps DRBD off the old and the new node. Its id has that of the new disk.
-2. The old node removes its settings. Its disk stays until a person discards it.
+2. The old node removes its settings, but keeps the guard if it stays. Its disk stays until a person discards it.
 3. The new node makes its disk, and gets the guard. The serving node gets its address and a new secret.
 4. The constraint goes, and DRBD copies all blocks.
 
@@ -58,7 +58,7 @@ class Replacement:
         stays = f"{pair.parts.service} runs on {home}, without a failover."
         yield Action(f"Stop DRBD on {self.old}.", self._stop, stays)
         for node in self.dropped:
-            yield pair.changing(f"Remove the volume from {node}.", node, "remove")
+            yield pair.changing(f"Remove the volume from {node}.", node, "drop_disk" if node == new else "remove")
         yield making(new, "create", self.volume, f"Prepare {choices.described(self.volume)} on {new}.")
         yield pair.changing(f"Let {pair.parts.service} start only on its volume on {new}.", new, "guard", self.order)
         yield making(home, "pair", replace(own, addresses=self.volume.addresses), f"Connect {home} with {new}.")

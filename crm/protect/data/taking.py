@@ -152,17 +152,18 @@ class SetUp:
 
 def plan(target: Target, configuration: Configuration, wish: Wish | GuestWish, data: DataWish) -> Work:
     """Plan `crm protect` for a service that has a volume, gets one, or does without. Raise WizardError."""
-    # The stop of an interrupted command would make it seem that no node may run the service.
+    # The constraints of an interrupted command would make it seem that the service is meant for fewer nodes.
     cib, meant = deepcopy(configuration.base), _meant(configuration.base, wish)
     for begun in filter(None, (resources.of_service(cib, each) for each in meant)):
-        resources.let_run(cib, begun.name)
-        resources.let_run(configuration.root, begun.name)
+        for each in (cib, configuration.root):
+            resources.let_run(each, begun.name)
+            resources.unpin(each, begun.name)
     mounted, planned = (*data.folders, *resources.folders_in(cib)), Configuration(cib, configuration.root)
     if isinstance(wish, Wish):
         base = taking.plan(target, planned, _for_units(cib, meant, wish, data), mounted)
     else:
         base = guests.plan(target, planned, wish, mounted)
-    name, parts = base.name, resources.of_service(cib, base.name)
+    name, parts = base.name, resources.of_service(configuration.base, base.name)
     if parts is None and not data.folders:
         return base
     state = state_in(cib)

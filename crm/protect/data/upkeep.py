@@ -192,7 +192,6 @@ def compare(target: Target, configuration: Configuration, name: str) -> Work:
     size_bytes = pair.gauges[node].device_bytes
 
     def report(run: Run) -> Report:
-        nodes.work(run, node, "compare", pair.order, size_bytes)
         copy = _copy(pair.parts.name, nodes.measure(run.target, node, pair.parts.name))
         if copy is None or copy.state not in (State.SYNCHRONOUS, State.DIFFERS):
             return Report((), ("the connection has ended during the comparison; see:  crm status",))
@@ -205,7 +204,8 @@ def compare(target: Target, configuration: Configuration, name: str) -> Work:
         return Report((), (f"the copies of {service} differ in {size_text(copy.lag_bytes)}", *advice))
 
     step = f"{' and '.join(pair.gauges)} read and compare {size_text(size_bytes)}, while {service} runs."
-    return Work(service, pair.line("compare"), (step,), proof=report)
+    comparing = Action("Compare the copies.", lambda run: nodes.work(run, node, "compare", pair.order, size_bytes), "")
+    return Work(service, pair.line("compare"), (step,), actions=(comparing,), proof=report)
 
 
 def repair(target: Target, configuration: Configuration, name: str) -> Work:

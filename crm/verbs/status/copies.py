@@ -49,7 +49,9 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
         holders = [node for node in data.running if data.drbd_state(node) != State.CLIENT]
         if len(holders) == 1 and len(data.standbys) < len(data.running) and data.clone.clone_max > 1:
             reason = f"only one copy is left, on {holders[0].name}. No standby gets its changes"
-            yield finding(data, Code.LAST_COPY, reason, Step("To see why no standby runs", f"crm why {data.clone.id}"))
+            why = Step("To see why no standby runs", f"crm why {data.clone.id}")
+            renewal = Step("If the spare has lost its disk", f"crm data replace {data.volume} NODE")
+            yield finding(data, Code.LAST_COPY, reason, Remedy(why, renewal) if data.volume else why)
 
 
 def bans(data: Copies) -> Iterator[Finding]:

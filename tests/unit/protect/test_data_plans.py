@@ -22,6 +22,7 @@ from crm.editing.configuration import Mode
 from crm.policy import inject
 from crm.protect.data import resources
 from crm.protect.data.resources import Phase
+from crm.protect.folders import taking as folders
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.status import read as status
 from crm.work import driver
@@ -96,7 +97,7 @@ class Serving(Cluster):
         elif step == "create" and self.phase is Phase.SERVING:
             assert name not in self.where("shop-mirror") and self.nodes[name].volume in (None, order.volume)
             self.nodes[name].volume = order.volume
-        elif step == "remove":
+        elif step == "drop_disk":
             assert name not in self.where("shop-mirror")
             self.nodes[name].volume = None
         else:
@@ -213,7 +214,7 @@ def test_the_spare_gets_one_new_disk_also_after_an_interruption(monkeypatch, at)
     before, old = cluster.constraints, cluster.nodes["n1"].volume
     assert not at or with_fault(cluster, "--force data replace shop n1", lost_client, at)
     assert crm("--force data replace shop n1") == 0
-    assert cluster.steps.count("remove n1") == 1 and cluster.nodes["n1"].volume.id != old.id
+    assert cluster.steps.count("drop_disk n1") == 1 and cluster.nodes["n1"].volume.id != old.id
     assert cluster.constraints == before and sorted(cluster.where("shop-mirror")) == ["n1", "n2"]
 
 
@@ -269,3 +270,10 @@ def test_without_drbd_the_mirror_is_proposed_with_the_reason(monkeypatch, capsys
 def test_an_order_takes_only_sizes():
     with pytest.raises(ValueError, match="a size"):
         Order.of('{"name": "shop", "size_bytes": "1; reboot"}')
+
+
+def test_a_repeated_set_up_does_not_take_its_pin_for_the_nodes_of_the_service(monkeypatch):
+    cluster, asked, plan = Serving(monkeypatch, line=""), [], folders.arrange
+    assert with_fault(cluster, PROTECT, lost_client, 6) and cluster.phase is Phase.FILLING
+    monkeypatch.setattr(folders, "arrange", lambda *given: asked.append(list(given[2].nodes)) or plan(*given))
+    assert crm(PROTECT) == 0 and asked == [["n1", "n2"]]
