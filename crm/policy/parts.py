@@ -1,18 +1,18 @@
 """Says which resources make up a service.
 
-Theory of operation. A service is a top-level resource with its members. Two kinds of parts cannot be members, because
-a group holds no clone: the mirror of a service's folders, and the address of a database's primary. Their agents and
-colocations identify them, so users may rename them.
+Theory of operation. A service is a top-level resource with its members. Some parts cannot be members, because a
+group holds no clone: the mirror of a service's folders, its volume with DRBD, and the address of a database's primary.
+Their agents and colocations identify them, so users may rename them.
 
 A database may also have accessories: a meter of its delay, and an address for reading. It takes writes without them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from agents.known import Kind, Replication
+from agents.known import VOLUME, Kind, Replication
 from agents.replicated.record import CONDITION
 from crm.cib import claims
 from crm.cib.settings import Reader
@@ -41,7 +41,9 @@ def owners(cib: _Element) -> dict[str, str]:
     for clone, kind in replicated.items():
         if kind is Replication.FOLDERS and (service := folders.service_of(cib, clone)):
             found[clone] = top_of[service].get("id", "")
-        elif kind in _DATABASES:
+        elif kind not in _DATABASES:
+            found.update(_of_volume(cib, settings, clone, top_of))
+        else:
             tied = (top_of[name] for name in folders.with_promoted(cib, clone) if name in top_of)
             found.update({each.get("id", ""): clone for each in tied if _is_address(settings, each)})
     return {part: service for part, service in found.items() if service not in found}
@@ -75,6 +77,16 @@ def _replicated(cib: _Element, settings: Reader) -> Iterator[tuple[str, str, Rep
             for each in clone.iterchildren("primitive"):
                 if kind := claims.row_of(settings, each).replication:
                     yield clone.get("id", ""), each.get("id", ""), kind
+
+
+def _of_volume(cib: _Element, settings: Reader, clone: str, top_of: Mapping[str, _Element]) -> dict[str, str]:
+    """Return the service of a volume's clone and mount. Others may follow the mount, too; the first one has made it."""
+    tied = (top_of[name] for name in folders.with_promoted(cib, clone) if name in top_of)
+    mounts = [each.get("id", "") for each in tied if each.tag == "primitive" and claims.uses(settings, each, VOLUME)]
+    for each in cib.iterfind("configuration/constraints/rsc_colocation") if mounts else ():
+        if each.get("with-rsc") in mounts and (service := top_of.get(each.get("rsc", ""))) is not None:
+            return dict.fromkeys((clone, *mounts), service.get("id", ""))
+    return {}
 
 
 def _is_address(settings: Reader, top: _Element) -> bool:

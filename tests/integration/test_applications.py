@@ -6,7 +6,7 @@ import os
 from functools import partial
 
 import pytest
-from applications import nodes, page
+from applications import nodes, packages, page
 from applications.driver import Driver
 from applications.table import APPLICATIONS, LABS, RIGS
 from data_faults.clients import enter_network
@@ -55,7 +55,7 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
             driver.check_quiet()
             for after_s in WRITING_S:
                 driver.cut_power(after_s)
-            driver.upgrade(nodes.installation(applications, hosts.lab.shared))
+            driver.upgrade(packages.installation(applications, hosts.lab.shared))
             driver.check_stores()
         finally:
             with capsys.disabled():  # A test that passes shows its losses and repairs, too.

@@ -14,7 +14,7 @@ from shlex import join
 from types import SimpleNamespace
 
 import rig_image
-from applications import nodes, page
+from applications import packages, page
 from applications.table import Application
 from rig import NODES, Rig, until
 from rig_faults import bring_back, cut_power
@@ -84,15 +84,15 @@ def unpack(rig: Rig, applications: Sequence[Application]) -> None:
     """Install the packages before the boot. That takes a fraction of the time that a machine would need."""
     with tempfile.TemporaryDirectory() as name, ThreadPoolExecutor() as threads:
         status = rig_image.unpacked("debian") / "var/lib/dpkg/status"
-        nodes.download(applications, Path(name), "-o", f"Dir::State::status={status}", *_TOOLS.split())
+        packages.download(applications, Path(name), "-o", f"Dir::State::status={status}", *_TOOLS.split())
         list(threads.map(lambda node: _unpack(rig.system_disk(node), node, applications, Path(name)), NODES))
 
 
 def set_up(rig: Rig, applications: Sequence[Application]) -> None:
     rig.each(f"{PATIENT}\n{_SSH}", (rig.image / "key").read_text())
     for each in applications:
-        script = (nodes.SETTINGS / f"{each.service}.sh").read_text() + page.commands(each.name, page.When.EACH_NODE)
-        rig.each(f"cat > /root/settings && {nodes.VARIABLES} bash -e /root/settings", script)
+        script = (packages.SETTINGS / f"{each.service}.sh").read_text() + page.commands(each.name, page.When.EACH_NODE)
+        rig.each(f"cat > /root/settings && {packages.VARIABLES} bash -e /root/settings", script)
     rig.each("rm /usr/sbin/policy-rc.d; systemctl daemon-reload")
     rig.run("n1", f"systemctl start {' '.join(unit for each in applications for unit in each.units)}")
     for ids in (rig.each(f"id -u {each.user} && sync") for each in applications if each.user):
@@ -107,11 +107,11 @@ def _unpack(disk: Path, node: str, applications: Sequence[Application], download
         shutil.copytree(downloads, root / PACKAGES[1:], ignore=lambda _, names: [n for n in names if n[-4:] != ".deb"])
         for name in (each.conda for each in applications if each.conda):
             shutil.copy(downloads / name / "bin" / name, root / "usr/local/bin")
-        shutil.copy(nodes.SETTINGS / "node.sh", root / "root")
+        shutil.copy(packages.SETTINGS / "node.sh", root / "root")
         # A second run of dpkg has what the first one's packages need before they are unpacked.
         install = f"dpkg --force-unsafe-io --install --skip-same-version {PACKAGES}/*.deb"
         script = (
-            f"hostname {node}; ip link set lo up; mount -t proc proc /proc; {nodes.VARIABLES} bash -e /root/node.sh; "
+            f"hostname {node}; ip link set lo up; mount -t proc proc /proc; {packages.VARIABLES} bash -e /root/node.sh; "
             f"{install} || {install} || dpkg --configure --pending; rm -f /etc/systemd/system/timers.target.wants/*; "
             "find /etc/systemd/system/multi-user.target.wants -type l ! -name ssh.service ! -name 'rig-*' -delete"
         )

@@ -55,7 +55,11 @@ def copies(rig: Rig, node: str) -> dict[str, str]:
 def await_copy(rig: Rig, node: str) -> None:
     """Wait until the spare can take over."""
     rig.wait(node, "! grep cs: /proc/drbd | grep -v 'Unconfigured\\|cs:Connected .* ds:UpToDate/UpToDate'")
-    until(lambda: "fence-by-handler" not in rig.run(node, "cibadmin -Q -o constraints"), "DRBD lifts its ban")
+
+    def progress() -> list[str]:
+        return [each["progress"] for each in json.loads(rig.attempt(node, "crm status --json").stdout)["standbys"]]
+
+    until(lambda: progress() == ["current"], "the cluster trusts the spare", every_s=5)
     settle(rig, node)
 
 

@@ -22,7 +22,7 @@ from crm.protect.data.resources import Parts, Phase
 from crm.protect.work import refusal
 from crm.verbs import catching_up, hands_off
 from crm.verbs.replication import size_text
-from crm.verbs.resources import state_in
+from crm.verbs.resources import state_in, state_of
 from crm.verbs.target import edit
 from crm.wizards.recipes import WizardError
 from crm.work.plan import Action, Report, Run, Work
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 CONNECT_S: Final = 120
-RESYNC_S: Final = 60
+RESYNC_S: Final = 90
 """Time for which a command waits for the spare's copy. A longer resync goes on without it."""
 _APART: Final = (State.DISCONNECTED, State.STANDALONE, State.SPLIT_BRAIN, State.SUSPENDED)
 
@@ -135,11 +135,14 @@ class Pair:
 
         def behind() -> str:
             found = {node: self._now(run.target, node) for node in self.parts.nodes}
-            return "; ".join(
+            texts = [
                 f"{node} {_text(copy, copy.state) if copy else 'does not run DRBD'}"
                 for node, copy in found.items()
                 if copy is None or copy.state != State.SYNCHRONOUS
-            )
+            ]
+            # The cluster learns it from the next monitor of DRBD's agent.
+            own = (each for each in copies.read(state_of(run.target)) if each.clone.id == self.parts.clone)
+            return "; ".join(texts) or catching_up.lacking((each, each.standbys) for each in own)
 
         if left := catching_up.wait(behind, RESYNC_S, run.tell):
             return Report((), remaining=(f"{left}. Until that ends, there is no failover. See:  crm data status",))

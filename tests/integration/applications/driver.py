@@ -16,10 +16,9 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import recording
-from hosting.hosts import Hosts
 from recording import Write
 
 from applications import page
@@ -27,6 +26,9 @@ from applications.clients import Client
 from applications.page import Loss, When
 from applications.table import Application
 from crm.lab.layout import LabError
+
+if TYPE_CHECKING:  # It needs the fixtures of the labs, and tests/storage brings its own machines.
+    from hosting.hosts import Hosts
 
 _ALARMS = ("state-left-behind", "nodes-differ", "spare-unable", "condition-unmet")
 LEAST_WRITES = 2

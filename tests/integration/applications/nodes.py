@@ -6,17 +6,15 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from pathlib import Path
 
 from conftest import make_labs
 from hosting.hosts import Hosts
 
-from applications import clients, page
+from applications import page
+from applications.packages import download, installation, settings
 from applications.table import Application
 from crm.lab.layout import Timers
 
-SETTINGS = Path(__file__).with_name("settings")
-VARIABLES = f"LOGIN={clients.USER} PASSWORD={clients.PASSWORD} DOMAIN={clients.DOMAIN}"
 _TIMERS = Timers(keepalive_ms=1000, warntime_ms=4000, deadtime_ms=6000, initdead_ms=20_000)
 
 
@@ -40,32 +38,6 @@ def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
         )
         made.wait_idle("n1")
         yield made
-
-
-def installation(applications: Sequence[Application], folder: Path) -> str:
-    """Return the command that installs the programs. When it is repeated, the packages' scripts see an upgrade."""
-    copies = (f"install {folder}/{each.conda}/bin/{each.conda} /usr/local/bin" for each in applications if each.conda)
-    return " && ".join((f"DEBIAN_FRONTEND=noninteractive {_apt(applications, folder)} --no-download", *copies))
-
-
-def settings(name: str) -> str:
-    """Return the command that runs a script of `settings/`."""
-    return f"{VARIABLES} bash -e {SETTINGS / name}.sh"
-
-
-def _apt(applications: Sequence[Application], folder: Path) -> str:
-    options = f"-o Dir::Cache::archives={folder} -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o Dpkg::Use-Pty=0"
-    packages = " ".join(each.packages for each in applications)
-    return f"apt-get install -qq --reinstall --no-install-recommends -o Acquire::Retries=3 {options} {packages}"
-
-
-def download(applications: Sequence[Application], folder: Path, *more: str) -> None:
-    (folder / "partial").mkdir()
-    subprocess.run([*_apt(applications, folder).split(), "--download-only", *more], check=True)
-    for name in (each.conda for each in applications if each.conda):
-        subprocess.run(
-            ["micromamba", "create", "-qy", "-p", folder / name, "-c", "conda-forge", "--no-deps", name], check=True
-        )
 
 
 def _install(hosts: Hosts, node: str, applications: Sequence[Application]) -> None:

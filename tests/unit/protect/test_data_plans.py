@@ -19,7 +19,7 @@ from test_protect_data import (
 from agents.application.facts import Belongings, Place
 from agents.volumes.facts import MIB, Gauge, Order, Room
 from crm.editing.configuration import Mode
-from crm.policy import inject
+from crm.policy import inject, parts
 from crm.protect.data import resources
 from crm.protect.data.resources import Phase
 from crm.protect.folders import taking as folders
@@ -51,8 +51,8 @@ class Serving(Cluster):
 
     @property
     def folders(self):
-        parts = resources.of_service(self.cib, "shop")
-        return parts.folders if parts else ()
+        found = resources.of_service(self.cib, "shop")
+        return found.folders if found else ()
 
     @property
     def phase(self):
@@ -277,3 +277,9 @@ def test_a_repeated_set_up_does_not_take_its_pin_for_the_nodes_of_the_service(mo
     assert with_fault(cluster, PROTECT, lost_client, 6) and cluster.phase is Phase.FILLING
     monkeypatch.setattr(folders, "arrange", lambda *given: asked.append(list(given[2].nodes)) or plan(*given))
     assert crm(PROTECT) == 0 and asked == [["n1", "n2"]]
+
+
+def test_the_volume_is_a_part_of_its_service(monkeypatch):
+    cluster = Serving(monkeypatch)
+    driver.write_statements("primitive backup Dummy\ncolocation z inf: backup shop-data", Mode.CREATE, cluster.cib)
+    assert parts.owners(cluster.cib) == {"shop-mirror": "shop", "shop-data": "shop"}
