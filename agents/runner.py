@@ -23,6 +23,7 @@ from typing import Final
 
 from agents import agent_output, command, published, secrecy
 from agents.command import Command, Convention
+from agents.engines.units import UnitContainers
 from agents.environment import base_environment
 from agents.expired_certificate import expired_certificate
 from agents.favour import Favours
@@ -37,7 +38,7 @@ from agents.process import Ended, run_process
 from agents.remains import Remains, mark_for
 from agents.shutdown_order import ShutdownOrder
 from agents.stonith import Sessions, StonithConvention
-from agents.systemd import SystemdConvention
+from agents.systemd import SystemdConvention, unit_name
 from agents.types import RELEASED, AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from agents.unmounted import unmounted
 
@@ -86,6 +87,8 @@ class Runner:
         # A daemon has a ledger. Other callers run agents by hand, and use the daemon's environment.
         known = published.environment(self.paths.run_dir or DEFAULT_RUN_DIR) if ledger is None else None
         base = base_environment(self.paths, known)
+        self.environment = base
+        self.containers = UnitContainers(self.paths.systemctl, base)
         self._systemd = SystemdConvention(self.paths, base)
         self._conventions: dict[str, Convention] = {
             Standard.OCF: OcfConvention(self.paths, base),
@@ -117,6 +120,13 @@ class Runner:
     def parts(self, agent: AgentId) -> tuple[str, ...]:
         """Return the other units whose end is a reason to monitor this agent's unit."""
         return self._systemd.parts(agent.type) if agent.standard == Standard.SYSTEMD else ()
+
+    @property
+    def has_systemd(self) -> bool:
+        return self._systemd.is_real()
+
+    def active_since_s(self, unit: str) -> float:
+        return self._systemd.active_since_s(unit)
 
     async def run(self, operation: Operation) -> OperationResult:
         """Run an operation and return its result. If this call is cancelled, the agent is ended first."""
@@ -200,7 +210,7 @@ class Runner:
                 result = following
             if result is not None:
                 if convention is self._systemd:
-                    result = await self._systemd.explained(operation, result)
+                    result = await self._of_unit(operation, result, _left(operation, spent))
                 result = _with_last_words(operation, await self._covered(operation, result))
                 return replace(await _with_surroundings(operation, result), run_ms=spent)
             if operation.timeout_ms and spent + ASK_AGAIN_MS >= operation.timeout_ms:
@@ -208,6 +218,11 @@ class Runner:
                 return command.finished(ended, OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, reason)
             await asyncio.sleep(ASK_AGAIN_MS / 1000)
             left = _left(operation, spent + ASK_AGAIN_MS)
+
+    async def _of_unit(self, operation: Operation, result: OperationResult, left_ms: int) -> OperationResult:
+        if self.has_systemd:
+            result = await self.containers.completed(unit_name(operation.agent.type), operation, result, left_ms)
+        return await self._systemd.explained(operation, result)
 
     async def _covered(self, operation: Operation, result: OperationResult) -> OperationResult:
         """Return the result with its secrets hidden, because the output appears in logs, in the CIB and on screens.

@@ -20,6 +20,8 @@ after the job, `agents.exits` has it monitored again.
 The monitor follows the unit's type. A wrapper is watched through its parts, and restarts by others are counted
 (`agents.unit_watch`). A service that the cluster has started may end when it is idle, as long as its socket listens.
 
+The containers of a unit are not its processes. `agents.engines` completes the operations of such a unit.
+
 An upgrade of systemd replaces process 1 (`systemctl daemon-reexec`), which cuts all connections of systemctl. That says
 nothing about the unit, so the command is repeated until the operation's time is up.
 
@@ -99,7 +101,7 @@ _JOURNAL_AGE_S: Final = 120
 """Lines that were this old at the previous monitor do not explain a failure."""
 PROPERTIES: Final = (
     "LoadState,ActiveState,SubState,Result,ActiveEnterTimestampMonotonic,Job,KillMode,ControlGroup,Triggers,"
-    "StateChangeTimestampMonotonic,FragmentPath,"
+    "StateChangeTimestampMonotonic,InactiveExitTimestampMonotonic,FragmentPath,"
     + ",".join(sorted({*_STOPPED_WITH_IT, *_SETTINGS, *unit_parts.PROPERTIES, *unit_watch.PROPERTIES}))
 )
 STATES: Final[Mapping[str, OcfCode | None]] = {
@@ -204,6 +206,7 @@ class SystemdConvention:
         self._reloading: set[asyncio.Task[None]] = set()
         self._watches: dict[str, Watch] = {}
         self._started_s: dict[str, float] = {}
+        self._active_since_s: dict[str, float] = {}
         self._culprits: dict[str, str] = {}
         """The part for which the running operation of a unit has failed."""
 
@@ -213,6 +216,10 @@ class SystemdConvention:
     def parts(self, name: str) -> tuple[str, ...]:
         """Return the other units whose end is a reason to monitor this one."""
         return self._watch(unit_name(name)).others
+
+    def active_since_s(self, unit: str) -> float:
+        """Return when the start of a unit began. 0: at its last monitor, it was not active, or had a job."""
+        return self._active_since_s.get(unit, 0)
 
     def first_step(self, operation: Operation) -> Operation:
         """Return the step with which an operation begins. For most, that is the operation itself."""
@@ -246,7 +253,7 @@ class SystemdConvention:
         """Return a result with the last lines of the journal, if it is a failure."""
         unit = unit_name(operation.agent.type)
         culprit, limit_s = self._culprits.pop(unit, unit), _JOURNAL_LIMIT_S.get(operation.action)
-        if not limit_s or not failed(operation, result) or result.rc == OcfCode.NOT_INSTALLED or not self._is_real():
+        if not limit_s or not failed(operation, result) or result.rc == OcfCode.NOT_INSTALLED or not self.is_real():
             return result
         recent_s = time.monotonic() - operation.interval_ms / 1000 - _JOURNAL_AGE_S
         since_s = max(self._started_s.get(unit, 0), recent_s)
@@ -271,7 +278,7 @@ class SystemdConvention:
             argv = ("/bin/sh", "-c", STOP_MEMBERS, self._paths.systemctl, unit, *others)
         elif operation.action == "stop-triggered":
             argv = (*argv, *others)
-        elif operation.action == "stop" and outlives_daemon(unit) and self._is_real():
+        elif operation.action == "stop" and outlives_daemon(unit) and self.is_real():
             self._guard(unit, operation.action)
             argv = ("/bin/sh", "-c", _STOP_OUT_OF_TURN, *argv)
         elif verb in ("start", "stop") and self._guard(unit, operation.action):
@@ -284,7 +291,7 @@ class SystemdConvention:
 
     def _guard(self, unit: str, action: str) -> bool:
         """Write or remove the unit's drop-in, as the action needs it. Return whether systemd must reload its files."""
-        if not self._is_real():
+        if not self.is_real():
             return False
         folder = BOOTED / f"{unit}.d"
         path, triggers = folder / DROP_IN, folder / WANTS
@@ -310,7 +317,7 @@ class SystemdConvention:
             return False  # The file was never there, or is not writable. The unit is started and stopped nevertheless.
         return True
 
-    def _is_real(self) -> bool:
+    def is_real(self) -> bool:
         """Return whether systemd runs this machine, and `systemctl` is not a replacement."""
         return BOOTED.is_dir() and self._paths.systemctl == AgentPaths().systemctl
 
@@ -372,13 +379,15 @@ class SystemdConvention:
         unit = unit_name(operation.agent.type)
         properties = shown[unit]
         code = OcfCode.OK if is_idle(unit, shown) else state_of(properties)
+        is_settled = properties.get("ActiveState") == "active" and not properties.get("Job")
+        self._active_since_s[unit] = is_settled * int(properties.get("InactiveExitTimestampMonotonic") or 0) / 1e6
         if code is OcfCode.NOT_INSTALLED:
             return finished(ended, code, ExecStatus.NOT_INSTALLED, "the unit is not installed")
         if not operation.interval_ms:
             self._watch(unit).accept(shown, time.monotonic())
             return None if code is None else finished(ended, code, reason=_failure(properties))
         if code is not None and code is not OcfCode.OK:
-            if code is OcfCode.NOT_RUNNING and unit.endswith(".service") and self._is_real():
+            if code is OcfCode.NOT_RUNNING and unit.endswith(".service") and self.is_real():
                 self._dead.add(unit)
             return finished(ended, code, reason=_failure(properties))
         if fault := self._watch(unit).judge(shown, time.monotonic()):
@@ -407,7 +416,7 @@ class SystemdConvention:
                 return replace(operation, action="stop")
             self._recovering[unit] = asyncio.create_task(self._unguard_later(unit))
             return finished(ended, OcfCode.OK)
-        if operation.action == "after-stop" and self._is_real():
+        if operation.action == "after-stop" and self.is_real():
             members = ""
             if unit.endswith(".target"):
                 members = f"{properties.get('Wants', '')} {properties.get('Requires', '')}"

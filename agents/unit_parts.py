@@ -10,6 +10,8 @@ Compose. A part can be a wrapper itself.
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -23,6 +25,26 @@ _STOPS_WITH: Final = ("PartOf", "BindsTo", "Requires", "StopPropagatedFrom")
 _TRIED: Final = "ConditionTimestampMonotonic"
 _RELATIONS: Final = ("TriggeredBy", *_PULLS, *_PULLED_BY, *_STOPS_WITH)
 PROPERTIES: Final = ("Id", "Type", "RemainAfterExit", "MainPID", _TRIED, *_RELATIONS)
+_COMMAND: Final = re.compile(r"\{ path=(.*?) ; argv\[\]=(.*?) ; ignore_errors=(yes|no)", re.DOTALL)
+_INTERPRETER: Final = re.compile(r"(python|node|nodejs|java|ruby|perl|php|dotnet|sh|bash|env)[\d.]*")
+
+
+def all_properties(shown: str) -> dict[str, str]:
+    """Read what is shown of one unit. A repeated property, such as `ExecStartPre`, has a line for each value."""
+    found: dict[str, str] = {}
+    for line in shown.splitlines():
+        key, _, value = line.partition("=")
+        found[key] = f"{found[key]}\n{value}" if key in found else value
+    return found
+
+
+def commands(unit: Properties, *names: str) -> list[tuple[str, str, str]]:
+    """Return the program and the line of each command, and whether it may fail."""
+    return [found for name in names for found in _COMMAND.findall(unit.get(name, ""))]
+
+
+def is_interpreter(program: str) -> bool:
+    return _INTERPRETER.fullmatch(os.path.basename(program)) is not None
 
 
 def named(unit: Properties, *keys: str) -> set[str]:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import socket
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
+from functools import partial
 from typing import Any, Final
 
 from agents import health_check
 from agents.application import address, handover, name_server, units
-from agents.application.facts import DNS_CHECK, DNS_PORT, Address, Machine, Order
+from agents.application.facts import DNS_CHECK, DNS_PORT, PORT_CHECK, Address, Machine, Order
+from agents.conditions.port_probe import CLOSED, MAX_TRIED, knock
 from agents.preparation.job import Obstacle
 from agents.step_program import serve
 
@@ -15,6 +19,8 @@ _CHANGES: Final = {"reserve": handover.reserve, "cancel": handover.cancel, "take
 
 
 def _ask(check: str, ip: str) -> str:
+    if check.startswith(PORT_CHECK) and (port := check.removeprefix(PORT_CHECK)).isdecimal():
+        return CLOSED.get(knock(socket.SOCK_STREAM, "", ip, int(port) & 0xFFFF), "")
     return name_server.sender(ip, DNS_PORT) if check == DNS_CHECK else health_check.problem(check)
 
 
@@ -27,7 +33,8 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
 
         return {name: asdict(belongings(name, order.followed)) for name in order.units}
     if step == "ask":
-        return {each: _ask(each, order.ip) for each in order.checks}
+        with ThreadPoolExecutor(MAX_TRIED) as threads:  # Each port behind a firewall costs a timeout.
+            return dict(zip(order.checks, threads.map(partial(_ask, ip=order.ip), order.checks), strict=True))
     _CHANGES[step](order)
     return {}
 

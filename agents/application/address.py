@@ -52,7 +52,14 @@ def inspect(ip: str, *, ask_network: bool = True) -> Address:
         )
     found = held or beside
     owner = (garp.owner_of(own[found], ip, PATIENCE_MS) or "") if ask_network else ""
-    return Address((), own[found], found.network.prefixlen, bool(held), owner, tuple(named_in(Path("/etc"), ip)))
+    setters = tuple(named_in(Path("/etc"), ip))
+    return Address((), own[found], found.network.prefixlen, bool(held), owner, setters, own=own_beside(ip))
+
+
+def own_beside(ip: str) -> str:
+    """Return this machine's first address in the network of another one; "" if it has none."""
+    wanted = ipaddress.ip_address(ip)
+    return next((str(each.ip) for each in _own() if wanted in each.network and each.ip != wanted), "")
 
 
 def of_interface(nic: str) -> list[Obstacle]:
@@ -62,6 +69,9 @@ def of_interface(nic: str) -> list[Obstacle]:
         cause = f"the network interface {nic} is {'down' if link else 'missing'}"
         return [Obstacle(Unmet.NO_NETWORK, cause, "see", "ip link")]
     return []
+
+
+_own: Final = cache(own_addresses)
 
 
 @cache

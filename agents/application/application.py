@@ -12,13 +12,14 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from agents.application import packages, programs, units
+from agents.application import packages, programs
 from agents.application.facts import Unit
 from agents.application.units import Properties
 from agents.conditions.check import SETTINGS
 from agents.conditions.notes import Notes
 from agents.conditions.settings import Settings
 from agents.conditions.trial import SEARCHED, Test
+from agents.unit_parts import commands, is_interpreter
 
 _LOCAL_UNITS: Final = "/etc/systemd/system"
 _TESTS: Final = re.compile(
@@ -92,7 +93,7 @@ class Application:
 
     @property
     def _names(self) -> list[str]:
-        is_own = self._program and not (self.unit.wrapper or units.is_interpreter(self._program))
+        is_own = self._program and not (self.unit.wrapper or is_interpreter(self._program))
         return sorted({self.stem, self.stem.removesuffix("-server"), *([self._program] if is_own else [])})
 
     @cached_property
@@ -112,7 +113,7 @@ class Application:
     def _commands(self, key: str, *, everywhere: bool = False) -> Iterator[list[str]]:
         """Yield the words of some commands, with the values of their variables."""
         for unit in self.family if everywhere else self.family[:1]:
-            for program, line, _ in units.commands(unit, key):
+            for program, line, _ in commands(unit, key):
                 expanded = _VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], ""), line)
                 yield [program, *expanded.split()[1:]]
 
@@ -122,7 +123,7 @@ class Application:
             return []
         for program, *rest in self._commands("ExecStartPre"):
             others = [each for each in rest if not _TESTS.fullmatch(each)]
-            is_own = program == self._start[0] and not units.is_interpreter(self._program) and others != rest
+            is_own = program == self._start[0] and not is_interpreter(self._program) and others != rest
             if (is_own or "checkconf" in os.path.basename(program)) and all(each[0] in "-/" for each in others):
                 return [program, *rest]
         return []

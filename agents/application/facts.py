@@ -16,6 +16,8 @@ ENDLESS_S: Final = 3600
 DNS_PORT: Final = 53
 DNS_CHECK: Final = "dns:"
 """For this check, the step `ask` returns who answers DNS at `Order.ip`. Nodes that tell `Unit.udp` know it."""
+PORT_CHECK: Final = "port:"
+"""For this and a port, `ask` returns how a firewall closes it at `Order.ip`. Nodes with `Address.own` know it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +75,14 @@ class Unit:
     """Like `listens`, for UDP. None: unknown, as on a node before 0.5.0."""
     guessed: Sequence[str] = ()
     """Missing files that its command line seems to name."""
+    containers: Sequence[str] = ()
+    """The names of its containers (`agents.engines`)."""
+    restarting: Sequence[str] = ()
+    """Those with a restart policy that the cluster can switch off."""
+    volumes: Sequence[str] = ()
+    """The folders and files that its containers may write."""
+    forwarded: Sequence[tuple[str, int]] = ()
+    """Those of `listens` that its containers publish."""
 
     def __post_init__(self) -> None:
         complete(self)
@@ -91,6 +101,8 @@ class Address:
     named_in: Sequence[str] = ()
     """Files of other programs that may set it."""
     obstacles: Sequence[Obstacle] = ()
+    own: str = ""
+    """The machine's own address in that network. A node before 0.5.0 does not tell it."""
 
     def __post_init__(self) -> None:
         complete(self)

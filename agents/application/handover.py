@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from agents import runner
-from agents.application import units
+from agents.application import containers, units
 from agents.application.facts import ENDLESS_S, Order
 from agents.paths import AgentPaths
 from agents.preparation.job import Obstacle
@@ -38,6 +38,7 @@ def take(order: Order) -> None:
             _operate(AgentId("systemd", "", name), "stop", name)
         elif units.is_running(unit) and SystemdConvention(AgentPaths.from_environment(), {}).adopt(name):
             run("systemctl", "daemon-reload")
+        containers.disarm(unit)
     run("sync", "--file-system", _UNIT_FILES)  # After a power cut, systemd must not start a second copy.
 
 

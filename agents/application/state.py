@@ -27,7 +27,8 @@ from typing import Final
 
 from agents.application.application import Application
 from agents.application.facts import Place
-from agents.conditions.check import SCRIPTS
+from agents.conditions.check import SCRIPTS, SETTINGS
+from agents.conditions.replaced import processes_in
 from agents.conditions.settings import digest_of
 from agents.folders import mounts, stores
 from agents.folders.scope import NEVER_COPIED, Scope, is_within, parent_of
@@ -37,8 +38,6 @@ MAX_ENTRIES: Final = 2000
 """So many entries of one place are looked at, the upper ones first."""
 SMALL_BYTES, MAX_READ = 4096, 50
 """A counter keeps its size. So the content of some small files counts, too."""
-MAX_PROCESSES: Final = 32
-"""The other processes of a unit are usually workers like these."""
 _VOLATILE: Final = re.compile(r"/(tmp|var/(tmp|log|cache|run|lock|crash|backups|lib/(systemd|sss|dpkg|ucf)))(/|$)")
 _PROGRAMS: Final = re.compile(r"/(etc|usr(?!/local/(var|www))|s?bin|lib\w*|snap)(/|$)|.*/s?bin$")
 _OF_MANY: Final = re.compile(
@@ -114,6 +113,7 @@ class State:
             found |= self._of_package()
         for pattern in application.row.state.split():
             found |= dict.fromkeys(_expanded(pattern), f"{application.stem} keeps data there")
+        found |= {each: "a container has it as a volume" for each in application.unit.volumes if _is_volume(each)}
         found = {
             path: why for path, why in found.items() if self._is_data(path) or path in application.row.state.split()
         }
@@ -214,12 +214,7 @@ class State:
 
     @cached_property
     def _pids(self) -> list[str]:
-        groups = [re.escape(group) for each in self._application.family if (group := each.get("ControlGroup"))]
-        pattern, found = re.compile(f":({'|'.join(groups)})(/|\n)"), []
-        for pid in filter(str.isdecimal, os.listdir("/proc") if groups else ()):
-            with suppress(OSError), open(f"/proc/{pid}/cgroup", encoding="utf-8", errors="replace") as file:
-                found += [pid] if pattern.search(file.read()) else []
-        return found[:MAX_PROCESSES]
+        return processes_in(each.get("ControlGroup", "") for each in self._application.family)
 
     @cached_property
     def _open(self) -> list[str]:
@@ -237,6 +232,12 @@ class State:
                     if is_open and os.path.isfile(path):
                         found.add(path)
         return sorted(found)
+
+
+def _is_volume(path: str) -> bool:
+    """Return whether a container's mount is meant for state. People also mount settings without `:ro`."""
+    is_other = _PROGRAMS.match(path) or _OF_MANY.fullmatch(path) or path.endswith((*SCRIPTS, *SETTINGS))
+    return not is_other and not _is_scratch_name(os.path.basename(path))
 
 
 def _is_scratch_name(name: str) -> bool:

@@ -18,20 +18,19 @@ from pathlib import Path
 from typing import Final
 
 from agents import unit_parts
-from agents.application import sockets
+from agents.application import containers, sockets
 from agents.application.facts import ENDLESS_S, Unit
 from agents.conditions.check import SCRIPTS
 from agents.conditions.obstacle import Obstacle, Unmet, missing
 from agents.preparation.machine import has_systemd, run
 from agents.shutdown_order import outlives_daemon
 from agents.systemd import DROP_INS, is_idle, is_started, overridden
+from agents.unit_parts import commands, is_interpreter
 from agents.unit_triggers import WANTS
 
 Properties = Mapping[str, str]
 _SECONDS: Final = {"us": 1e-6, "ms": 1e-3, "s": 1, "min": 60, "h": 3600, "d": 86_400, "w": 604_800}
-_COMMAND: Final = re.compile(r"\{ path=(.*?) ; argv\[\]=(.*?) ; ignore_errors=(yes|no)", re.DOTALL)
 _SCRIPT: Final = re.compile(rf"[\w./+-]+({'|'.join(map(re.escape, SCRIPTS))})")
-_INTERPRETER: Final = re.compile(r"(python|node|nodejs|java|ruby|perl|php|dotnet|sh|bash|env)[\d.]*")
 _FIRST_WORD: Final = re.compile(r"(?:\S*/env )?(?:\S*/)?(?:php|python|ruby|perl)[\d.]* ([\w./][\w./+-]*)(?: |$)")
 """These interpreters take their first argument as a file, also without an ending, as in `php artisan`."""
 _INLINE: Final = re.compile(r"-[a-z]{0,3}c|-m|-e|--eval|--command")
@@ -41,12 +40,7 @@ _MADE_AT_START: Final = ("StateDirectory", "RuntimeDirectory", "CacheDirectory",
 
 
 def show(name: str) -> Properties:
-    """Return all properties of a unit. A repeated one, such as `ExecStartPre`, has a line for each value."""
-    found: dict[str, str] = {}
-    for line in run("systemctl", "show", "--", name).splitlines():
-        key, _, value = line.partition("=")
-        found[key] = f"{found[key]}\n{value}" if key in found else value
-    return found
+    return unit_parts.all_properties(run("systemctl", "show", "--", name))
 
 
 def is_running(unit: Properties) -> bool:
@@ -57,10 +51,6 @@ def is_enabled(unit: Properties) -> bool:
     if unit.get("SourcePath", "").startswith("/etc/init.d/"):
         return "multi-user.target" in unit.get("WantedBy", "").split()
     return unit.get("UnitFileState", "").startswith("enabled")
-
-
-def is_interpreter(program: str) -> bool:
-    return _INTERPRETER.fullmatch(Path(program).name) is not None
 
 
 def inspect(name: str) -> Unit:
@@ -107,7 +97,7 @@ def with_family(name: str) -> tuple[Unit, list[Properties]]:
         overridden=overridden(name, unit) if unit.get("NeedDaemonReload") != "yes" else (),
         guessed=[path for path in guessed if not Path(path).exists()],
     )
-    return inspected, family
+    return containers.added_to(inspected, family), family
 
 
 def limits_s(unit: Properties) -> tuple[int, int]:
@@ -209,10 +199,6 @@ def _is_closed_to(unit: Properties, path: str) -> bool:
         groups = [*os.getgrouplist(user.pw_name, user.pw_gid), *named]
         return subprocess.call(("test", "-r", path), user=user.pw_uid, group=user.pw_gid, extra_groups=groups) == 1
     return False
-
-
-def commands(unit: Properties, *names: str) -> list[tuple[str, str, str]]:
-    return [found for name in names for found in _COMMAND.findall(unit.get(name, ""))]
 
 
 def _needed_files(unit: Properties) -> Iterator[str]:

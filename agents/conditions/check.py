@@ -75,6 +75,12 @@ class Result:
     """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there."""
     contents: Mapping[str, str] = field(default_factory=dict)
     """For each place that may only have code: the digests of its present and its recent files, with blanks between."""
+    forwarded: Sequence[int] = ()
+    """The ports of `listens` that an engine forwards to a container. They pass no input rule of a firewall."""
+    own: str = ""
+    """The node's own address in the network of the service's address."""
+    open_on: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    """The ports of the service that no firewall closes, by the node at which this one has tried them."""
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Result:
@@ -96,7 +102,7 @@ def is_in(path: str, places: Iterable[str]) -> bool:
 
 
 def stamp(path: str) -> str:
-    """Return a text that changes with the existence and rights of a path, and with the content of a setting or script.
+    """Return a text that changes with the existence and rights of a path, and with the content of a setting or program.
 
     The content of other paths does not count, because data change all the time.
     """
@@ -107,6 +113,7 @@ def stamp(path: str) -> str:
     except (OSError, ValueError):
         return ""
     is_setting = path.startswith(_CONFIGURATION) or path.endswith((*SETTINGS, "/resolved.json", *SCRIPTS))
+    is_setting |= stat.S_ISREG(found.st_mode) and bool(found.st_mode & stat.S_IXUSR)
     return f"{found.st_dev} {found.st_mode} {found.st_uid} {is_link} {found.st_ctime_ns * is_setting}"
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import socket
-import struct
 import time
 from collections.abc import Sequence
 from typing import Final
 
 from agents import health_check
+from agents.conditions.port_probe import leave_half_open
 from agents.health_check import port_of, url_of
 
 MAX_PORTS: Final = 4
@@ -47,15 +47,9 @@ def ask(check: str, timeout_s: float = health_check.TIMEOUT_S, *, own: Sequence[
 
 
 def _knock(ip: str, port: int) -> str:
-    """Begin a connection, and reset it before the last packet of the handshake. The application never sees it.
-
-    A connection without a login does harm. MariaDB blocks the node after `max_connect_errors` of them, fail2ban bans
-    it, and systemd starts the service of a socket.
-    """
     try:
         with socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET) as connection:
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            leave_half_open(connection)
             connection.settimeout(CONNECT_S)
             connection.connect((ip, port))
     except TimeoutError:

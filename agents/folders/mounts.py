@@ -117,7 +117,8 @@ def _table(path: str) -> Iterator[tuple[str, str, str]]:
 
 @lru_cache(maxsize=2)
 def _rows(table: bytes) -> tuple[tuple[str, str, str], ...]:
-    lines = (words for words in map(bytes.split, table.splitlines()) if len(words) > 3 and words[0][:1] != b"#")
+    # In fstab, the options may be missing.
+    lines = ([*words, b""] for words in map(bytes.split, table.splitlines()) if len(words) > 2 and words[0][:1] != b"#")
     return tuple((_unescaped(words[1]), os.fsdecode(words[2]), os.fsdecode(words[3])) for words in lines)
 
 

@@ -15,7 +15,7 @@ from agents.application import sockets, units
 from agents.application.application import Application
 from agents.application.facts import Place, Unit
 from agents.application.state import State
-from agents.conditions import trial
+from agents.conditions import replaced, trial
 from agents.conditions.check import MADE_AT_START, Check, Result, is_in, stamps
 from agents.conditions.comparing import ABSENT
 from agents.conditions.notes import Notes
@@ -47,6 +47,7 @@ def unit(check: Check) -> Result:
         shared=parts | optional,
         files={path: digest for path, digest in found.files.items() if digest or path not in optional},
         listens=found.listens if found.running else (),
+        forwarded=[port for _, port in found.forwarded],
         folders=found.folders,
         stamps={**more.stamps, **stamps(*_OF_ALL_UNITS, *watched, *found.files, *found.programs, *found.folders)},
     )
@@ -63,6 +64,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[units.Properties
     later = (*MADE_AT_START, *provided, *application.made(), *application.package.state)
     comes_later = None if found.running else partial(is_in, places=later)
     result = trial.judged(check, notes, application.settings, application.test, comes_later)
+    result = _with_replaced(result, application)
     if check.given["cloned"]:  # Each copy has its own state.
         return result
     state = State(application, followed)
@@ -115,6 +117,9 @@ def _arrangements(check: Check, found: Unit) -> Iterator[Obstacle]:
     if found.enabled and not check.given["cloned"]:
         cause = f"systemd starts {found.name} at boot, so it can run on two nodes"
         yield Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {found.name}")
+    for name in () if check.given["cloned"] else found.restarting:
+        cause = f"its container {name} has a restart policy, so it can start at boot and run on two nodes"
+        yield Obstacle(Unmet.STARTS_ITSELF, cause, "to switch that off", f"crm protect {found.name}", item=name)
     if found.overridden:
         cause = f"a drop-in of {found.name} outranks the cluster's, and sets {', '.join(found.overridden)}"
         yield Obstacle(Unmet.OVERRIDDEN, cause, "give it an earlier name", f"systemctl cat {found.name}")
@@ -124,6 +129,19 @@ def _arrangements(check: Check, found: Unit) -> Iterator[Obstacle]:
             yield Obstacle(
                 Unmet.TIMEOUT_SHORT, cause, "to raise the cluster's timeout", f"crm protect {found.name}", item=action
             )
+
+
+def _with_replaced(result: Result, application: Application) -> Result:
+    found, pids = application.unit, replaced.processes_in(each.get("ControlGroup", "") for each in application.family)
+    # People who deploy their own scripts restart them as they see fit.
+    files = found.files if application.package.name else {}
+    # The cluster takes a restart by hand for no failure, and leaves the address and the other units alone.
+    for path in replaced.programs(pids) or replaced.scripts(files, pids, application.notes):
+        old = replaced.obstacle(path, "to restart only this unit", f"systemctl restart {found.name}")
+        return replace(
+            result, obstacles=(*result.obstacles, old), stamps={**result.stamps, **stamps(f"/proc/{pids[0]}")}
+        )
+    return result
 
 
 def _of_parts(check: Check, found: Unit) -> Iterator[Obstacle]:
@@ -148,13 +166,13 @@ def _taken_ports(check: Check, found: Unit) -> Iterator[Obstacle]:
 
 def address(check: Check) -> Result:
     given, obstacles = check.given, list[Obstacle]()
-    nic = given["nic"]
+    nic, beside = given["nic"], addresses.own_beside(given["ip"])
     if given["by_network"]:
         found = addresses.inspect(given["ip"], ask_network=False)
         nic, obstacles = found.nic, list(found.obstacles)
     obstacles += addresses.of_interface(nic) if nic else ()
     own = (each for each in (_listeners() if given["active"] else ()) if _belongs(check, each))
-    return Result(obstacles, listens=sorted({(each.host, each.port) for each in own}))
+    return Result(obstacles, listens=sorted({(each.host, each.port) for each in own}), own=beside)
 
 
 def _belongs(check: Check, listener: sockets.Listener) -> bool:

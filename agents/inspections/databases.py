@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 from importlib import import_module
+from typing import Final
 
-from agents.conditions import trial
-from agents.conditions.check import Check, Result
+from agents.conditions import replaced, trial
+from agents.conditions.check import Check, Result, stamps
 from agents.conditions.notes import Notes
 from agents.conditions.obstacle import Obstacle, Unmet
 from agents.preparation import job, network
 from agents.sdk.errors import AgentFailure, NotInstalled
+
+_IN_TURN: Final = ("upgrade the other nodes, too. Then restart one server after the other", "crm database restart")
+_RESTARTS: Final = {"redis": ("upgrade the other nodes, too. Then restart the servers", "crm resource restart")}
 
 
 def database(check: Check) -> Result:
@@ -19,15 +23,18 @@ def database(check: Check) -> Result:
         found: Result = wizard.lasting(check.given["parameters"])
         with wizard.settings_of(check.given["parameters"]) as (settings, test):
             tried = trial.judged(check, Notes.of(check), settings, test) if settings else Result()
+        pids = sorted(wizard.processes(check.given["parameters"]))[:1]
     except NotInstalled as lack:
         return Result([Obstacle(Unmet.SOFTWARE_MISSING, str(lack))])
     except (job.Obstacle, AgentFailure, FileNotFoundError, PermissionError) as refusal:
         return Result([Obstacle(Unmet.BAD_SETTING, str(refusal))])
     names = network.unknown_names(check.given["peers"]) if check.given["by_name"] else ()
+    remedy, command = _RESTARTS.get(check.given["wizard"], _IN_TURN)
+    old = [replaced.obstacle(path, remedy, f"{command} {check.subject}") for path in replaced.programs(pids)]
     return replace(
         found,
-        obstacles=(*found.obstacles, *tried.obstacles, *names),
-        stamps={**tried.stamps, **found.stamps},
+        obstacles=(*found.obstacles, *tried.obstacles, *names, *old),
+        stamps={**tried.stamps, **found.stamps, **stamps(*(f"/proc/{each}" for each in pids if old))},
         settings=tried.settings,
         settings_since_s=tried.settings_since_s,
     )

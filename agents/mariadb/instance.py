@@ -283,7 +283,7 @@ class Instance:
         self.no_room = server.disks.obstacle(server.options.binary_log)
         if self.no_room:
             return
-        if folder.life.fragile and (server.given.notes_dir / "server.pid").exists():  # A shutdown removes the file.
+        if folder.life.fragile and server.given.has_pid_file:  # A shutdown removes the file.
             folder.note_life(folder.life._replace(damaged=True))
         replaced = record and known.source and self._me not in record.entitled
         # The recovery cuts only commits that had not ended.

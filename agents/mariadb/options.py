@@ -71,7 +71,7 @@ class Options:
 
     @property
     def datadir(self) -> Path:
-        return Path(self.values.get("datadir", "/var/lib/mysql"))
+        return Path(self.values.get("datadir") or self._built_in("datadir"))
 
     @property
     def binary_log(self) -> str:
@@ -81,10 +81,17 @@ class Options:
     @cached_property
     def socket(self) -> str:
         """The socket at which the clients of this machine expect the server."""
-        if given := self.values.get("socket"):
-            return given
-        built_in = self._ask("mariadbd", "--no-defaults", "--help", "--verbose")
-        return "".join(re.findall(r"(?m)^socket +(/.*)", built_in)) or "/run/mysqld/mysqld.sock"
+        return self.values.get("socket") or self._built_in("socket")
+
+    def _built_in(self, name: str) -> str:
+        """Return a path that the server uses without an option. Distributions build it with different ones."""
+        if found := re.search(rf"(?m)^{name} +(/.*)", self._help):
+            return found[1]
+        raise NotInstalled(f"mariadbd --help --verbose does not tell its {name}; set that in an option file")
+
+    @cached_property
+    def _help(self) -> str:
+        return self._ask("mariadbd", "--no-defaults", "--help", "--verbose")
 
     def problems(self, datadir: Path) -> Iterator[str]:
         for name in PACKAGES:
@@ -107,9 +114,9 @@ class Options:
         """Keep the system's service from starting these data writable."""
         system = Options(bindir=self._path) if self.files else self
         folder = next(filter(Path.is_dir, map(Path, INCLUDED_FOLDERS)), None)
-        if folder and system.datadir.resolve() == datadir.resolve():
+        if folder:
             file, text = folder / "zz-vigil.cnf", _GUARD.format(zlib.crc32(node.encode()) or 1, self.binary_log)
-            if read(file) != text:
+            if read(file) != text and system.datadir.resolve() == datadir.resolve():
                 write(file, text)
                 file.chmod(0o644)
 

@@ -9,11 +9,14 @@ from agents.replicated.given import Given
 from agents.sdk import Misconfigured, parameter
 from agents.sdk.parameters import Seconds
 
+DEFAULT_FOLDER = Path("/var/lib/mysql")
+"""The cluster must know the folder without a server. The wizard asks the server, and always writes the parameter."""
+
 
 class Parameters(Given):
     product = "MariaDB"
 
-    datadir: Path = parameter("The data folder", default=Path("/var/lib/mysql"), unique=True)
+    datadir: Path = parameter("The data folder", default=DEFAULT_FOLDER, unique=True)
     first_primary: str = parameter("The node whose database the cluster adopts. It has no effect after that")
     # It has a default, because a stop must not depend on a secret.
     password: str = parameter(
@@ -52,6 +55,16 @@ class Parameters(Given):
     def notes_dir(self) -> Path:
         """The agent's own folder. It is outside the data, so that no copy or restore replaces it."""
         return Path(f"{self.datadir}.vigil")
+
+    @property
+    def pid_file(self) -> Path:
+        """It outlasts a crash and a boot, but no shutdown. AppArmor lets the server write only in its own folders."""
+        return self.datadir / "vigil-server.pid"
+
+    @property
+    def has_pid_file(self) -> bool:
+        """Whether the last server has left its file. Until Vigil 0.4, that was among the notes."""
+        return self.pid_file.exists() or (self.notes_dir / "server.pid").exists()
 
     @property
     def log_path(self) -> Path:

@@ -122,17 +122,19 @@ class Server:
         relay = folder.life.relay if folder.needs_relay_log() and self.relay_log.is_intact(folder.life) else ""
         self.relay_log.prepare_start(keep=folder.needs_relay_log())
         life = folder.life.without_relay_log()._replace(socket=str(socket), promoted=False, relay=relay, limits=())
-        died = folder.life.relayed is not None and (given.notes_dir / "server.pid").exists()
+        died = folder.life.relayed is not None and given.has_pid_file
         life = life._replace(workers=None, broken_replays=life.broken_replays + died)
         folder.stamp(life._replace(server_id=secrets.randbits(31) | 1 << 31, password=_password(os.urandom(16))))
         theirs = files.read(folder.path / name) if (name := options.values.get("init_file")) else ""
-        first = given.notes_dir / "start.sql"
+        for former in ("server.pid", "start.sql"):
+            (given.notes_dir / former).unlink(missing_ok=True)
+        first = folder.path / "vigil-start.sql"  # It lies beside the pid file, for the same reason.
         files.write(first, ";\n".join((SET_UP, *self._account_statements(), theirs)))
         values = _FIXED | {
             **log_limits(options.values, options.release),
             "datadir": folder.path,
             "socket": socket,
-            "pid_file": given.notes_dir / "server.pid",
+            "pid_file": given.pid_file,
             "port": given.port,
             "bind_address": given.listen,
             "log_error": given.log_path,

@@ -13,6 +13,8 @@ from agents.sdk import AgentFailure
 from agents.step_program import serve
 
 _SERVICES: Final = {"postgresql": postgresql, "mariadb": mariadb, "redis": redis}
+_PORTS: Final = {"postgresql": ("5432",), "mariadb": ("3306", "4444"), "redis": ("6379",)}
+"""The default port of each server, and then the others at which a standby reaches its primary."""
 
 
 def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
@@ -26,7 +28,9 @@ def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
         found = _SERVICES[service].inspect(job)
     except (Obstacle, AgentFailure) as obstacle:
         found = Found((str(obstacle),))
-    return asdict(replace(found, problems=(*found.problems, *network.problems(job))))
+    ports = (found.settings.get("port", _PORTS[service][0]), *_PORTS[service][1:])
+    closed = network.closed_ports(job, ports, by_name=service == "redis")
+    return asdict(replace(found, problems=(*found.problems, *network.problems(job), *closed)))
 
 
 if __name__ == "__main__":

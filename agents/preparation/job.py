@@ -28,6 +28,8 @@ class Job:
     folder: str = ""
     """The folder of the data, if the machine has several."""
     password: str = field(default="", repr=False)
+    run_dir: str = ""
+    """That of the node's daemon, which has the addresses of the cluster's links."""
 
 
 @dataclass(frozen=True, slots=True)

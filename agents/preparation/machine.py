@@ -26,6 +26,12 @@ from agents.replicated import aside
 from agents.replicated.complaints import first_error
 
 ENABLED_UNITS: Final = "/etc/systemd/system/multi-user.target.wants"
+ROOT = Path("/")
+_USUAL_PLACES: Final = (
+    *("var/lib/*", "var/lib/postgresql/*/*", "var/lib/pgsql/data", "var/lib/pgsql/*/data", "var/opt/*"),
+    *("srv/*", "srv/*/*", "opt/*/data", "data", "data/*", "usr/local/*/data"),
+)
+"""Where a database that is stopped may lie."""
 LOOK_AGAIN_S: Final = 0.2
 REACH_LIMIT_S: Final = 10
 """Time for a connection to the first primary."""
@@ -100,12 +106,29 @@ class Server:
     """The units with which distributions start it."""
 
     def processes(self) -> list[int]:
-        found = []
+        return [pid for pid, folder in self._running().items() if folder == self.folder.resolve()]
+
+    def _running(self) -> dict[int, Path]:
+        """Return the folder of each server of this kind. Those in containers have other files, and do not count."""
+        found: dict[int, Path] = {}
         for each in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                if (each / "comm").read_text().strip() in self.programs and (each / "cwd").samefile(self.folder):
-                    found.append(int(each.name))
+                if (each / "comm").read_text().strip() in self.programs:
+                    places = (self.folder.resolve(), (each / "cwd").readlink())
+                    same = (place for place in places if place.exists() and (each / "cwd").samefile(place))
+                    found |= {int(each.name): place for place in list(same)[:1]}
         return found
+
+    def other_databases(self, has_data: Callable[[Path], bool]) -> Iterator[str]:
+        """Yield the databases outside the server's folder, which has no data. The cluster would serve an empty one."""
+        places = {*self._running().values(), *(each for pattern in _USUAL_PLACES for each in ROOT.glob(pattern))}
+        for place in sorted({each.resolve() for each in places} - {self.folder.resolve()}):
+            with suppress(OSError):
+                if "vigil" not in place.name and has_data(place):
+                    yield (
+                        f"it has a database in {place}, but {self.folder} has no data; to serve that database, add "
+                        f"folder={place}. For an empty one, add folder={self.folder}"
+                    )
 
     def problems(self) -> Iterator[str]:
         try:
@@ -116,7 +139,10 @@ class Server:
             try:
                 socket.create_server(("", int(self.port))).close()
             except OSError:
-                yield f"another program uses port {self.port}; stop it"
+                if other := next(iter(self._running().values()), None):
+                    yield f"a server runs with data in {other}, but the settings name {self.folder}; make them agree"
+                else:
+                    yield f"another program uses port {self.port}; stop it"
 
     def wait(self, ready: Callable[[], object], log: object) -> None:
         """Wait for the running server. Raise Obstacle if it ends."""

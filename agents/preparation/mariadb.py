@@ -21,19 +21,26 @@ from agents.conditions.trial import Test
 from agents.mariadb.copying import size_of_copy
 from agents.mariadb.folder import is_used
 from agents.mariadb.options import INCLUDED_FOLDERS, PACKAGES, Options
+from agents.mariadb.parameters import DEFAULT_FOLDER
 from agents.preparation.job import Found, Job, Obstacle, Room
 from agents.preparation.machine import ENABLED_UNITS, Server, earlier_cluster, run, started_at_boot
 from agents.replicated import aside
 from agents.replicated.account import Account
 
 
-def _server(options: Options) -> Server:
-    return Server(("mariadbd", "mysqld"), "mysql", options.datadir, options.values.get("port", "3306"), ("mariadb",))
+def _server(options: Options, folder: object = "") -> Server:
+    place = Path(str(folder) or options.datadir)
+    return Server(("mariadbd", "mysqld"), "mysql", place, options.values.get("port", "3306"), ("mariadb",))
 
 
 def inspect(job: Job) -> Found:
-    server = _server(options := Options())
+    if job.folder and not Path(job.folder).is_absolute():
+        raise Obstacle(f"folder is {job.folder!r}; expected an absolute path such as /var/lib/mysql")
+    server = _server(options := Options(), job.folder)
     problems = [*options.problems(server.folder), *server.problems(), *earlier_cluster(Path(f"{server.folder}.vigil"))]
+    problems += () if is_used(server.folder) or job.folder else server.other_databases(_has_data)
+    if job.folder and is_used(server.folder) and not _has_data(server.folder):  # A copy would set all that aside.
+        problems.append(f"{server.folder} has other files than a database; expected its data folder, or an empty one")
     # A member of an earlier version lacks the agent, and so differs.
     shared = {"version": f"{options.version} with ocf:vigil:MariaDB", "folder": str(server.folder), "port": server.port}
     try:
@@ -43,11 +50,23 @@ def inspect(job: Job) -> Found:
     return Found(problems, shared, is_used(server.folder), bool(server.processes()))
 
 
+def _has_data(folder: Path) -> bool:
+    return (folder / "mysql").is_dir() and any(folder.glob("mysql/*.frm")) and is_used(folder)
+
+
+def processes(parameters: Mapping[str, str]) -> list[int]:
+    return Server(("mariadbd", "mysqld"), "", _folder(parameters), "", ()).processes()
+
+
+def _folder(parameters: Mapping[str, str]) -> Path:
+    return Path(parameters.get("datadir") or DEFAULT_FOLDER)
+
+
 def lasting(parameters: Mapping[str, str]) -> Result:
     """Inspect a server that the cluster runs with these parameters."""
     options = Options(parameters.get("config", ""), parameters.get("bindir", ""))
-    folder = Path(parameters.get("datadir") or options.datadir)
-    server = replace(_server(options), folder=folder, user=parameters.get("user", "mysql"))
+    folder = _folder(parameters)
+    server = replace(_server(options, folder), user=parameters.get("user", "mysql"))
     Account(server.user)  # It fails if the user is missing.
     found = [condition.Obstacle(Unmet.BAD_SETTING, text) for text in options.problems(folder)]
     found += started_at_boot(*server.units) if not options.files and folder == options.datadir else ()
@@ -73,7 +92,7 @@ def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]
     found.add([config] if config else ["/etc/my.cnf", "/etc/mysql/my.cnf"])
     libraries: set[bytes] = set()
     with suppress(OSError), Account(user).acting():
-        table = Path(parameters.get("datadir") or options.datadir, "mysql/plugin.MAD")
+        table = _folder(parameters) / "mysql/plugin.MAD"
         libraries = set(re.findall(rb"[a-z][a-z0-9_]*\.so", table.read_bytes()))
     plugins = [f"--plugin-load-add={each.decode()}" for each in sorted(libraries)]
     words = [options.program("mariadbd"), *options.files, *plugins, "--help", "--verbose"]
@@ -102,12 +121,12 @@ def describe_keys(options: Options, server: Server) -> str:
 
 
 def room(job: Job) -> Room:
-    folder = Options().datadir
+    folder = _server(Options(), job.folder).folder
     return Room(size_of_copy(folder) + aside.used_bytes(folder.glob("ib_logfile*")), aside.free_bytes(folder))
 
 
 def offer(job: Job) -> str:
-    server = _server(options := Options())
+    server = _server(options := Options(), job.folder)
     server.stop()
     if not (server.folder / "mysql").is_dir():  # RHEL and SUSE create the database at the first start of the service.
         server.own(server.folder)
@@ -117,8 +136,9 @@ def offer(job: Job) -> str:
 
 
 def copy(job: Job) -> None:
-    server = _server(Options())
+    server = _server(Options(), job.folder)
     server.stop()
+    server.own(server.folder)
     server.set_aside()
 
 

@@ -5,11 +5,16 @@ from __future__ import annotations
 import ipaddress
 import json
 import socket
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
 
 from agents.conditions.obstacle import Obstacle, Unmet
+from agents.conditions.port_probe import CLOSED, MAX_TRIED, how_to_open, knock
 from agents.preparation.job import Job
 from agents.preparation.machine import run
+from agents.replicated import links
 
 
 def own_addresses() -> dict[ipaddress.IPv4Interface | ipaddress.IPv6Interface, str]:
@@ -34,6 +39,23 @@ def problems(job: Job) -> Iterator[str]:
     elif not network_of(job.ip):
         yield f"{wanted} is in none of its networks ({', '.join(dict.fromkeys(str(each.network) for each in own))})"
     yield from map(str, unknown_names(name for name in job.servers if name != job.node))
+
+
+def closed_ports(job: Job, ports: Sequence[str], *, by_name: bool = False) -> Iterator[str]:
+    """Yield the ports that a firewall of another server closes, on the way that the replication takes."""
+    hosts: links.Hosts = {}
+    with suppress(OSError):
+        hosts = {} if by_name else links.hosts_in(json.loads(Path(job.run_dir, "resolved.json").read_bytes()))
+    others = {name: [*hosts.get(name, {}).values(), name][0] for name in job.servers if name != job.node}
+    doors = [(name, int(port)) for name in others for port in ports if port.isdecimal()]
+    with ThreadPoolExecutor(MAX_TRIED) as threads:
+        answers = threads.map(lambda door: knock(socket.SOCK_STREAM, "", others[door[0]], door[1]), doors)
+    closed = {door: CLOSED[answer] for door, answer in zip(doors, answers, strict=True) if answer in CLOSED}
+    for name in others:
+        if own := {port: verb for (node, port), verb in closed.items() if node == name}:
+            named = f"port{'s' * (len(own) > 1)} {' and '.join(map(str, own))}"
+            verb = next(iter(own.values()))
+            yield f"the firewall of {name} {verb} its packets to TCP {named}; on {name}, {how_to_open(own)}"
 
 
 def unknown_names(names: Iterable[str]) -> Iterator[Obstacle]:

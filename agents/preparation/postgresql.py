@@ -77,6 +77,7 @@ def inspect(job: Job) -> Found:
         used = bool(folder.database()) and not folder.is_unused()
     except AgentFailure as failure:
         raise Obstacle(str(failure)) from None
+    problems += () if used or job.folder else server.other_databases(_has_data)
     shared = {"version": version, "folder": str(server.folder), "network": network.network_of(job.ip)}
     shared |= {"bindir": str(given.programs_dir)} | ({"port": server.port} if own else {})
     if "configdir" not in instance:
@@ -87,6 +88,16 @@ def inspect(job: Job) -> Found:
     shared |= {name: str(own.get(name, "the default")) for name in LIMITS}
     shared |= {"config": str(config / "postgresql.conf"), str(hba): _rules(hba)}
     return Found(problems, shared, used, bool(server.processes()))
+
+
+def _has_data(folder: Path) -> bool:
+    """Return whether a folder has a database with objects of users. Their numbers begin at 16384."""
+    names = (each.name for pattern in ("base/*", "base/*/*") for each in folder.glob(pattern))
+    return (folder / "PG_VERSION").exists() and any(each.isdecimal() and int(each) >= 16384 for each in names)
+
+
+def processes(parameters: Mapping[str, str]) -> list[int]:
+    return _server({"pgdata": _given(parameters).pgdata, "port": ""}).processes()
 
 
 def lasting(parameters: Mapping[str, str]) -> Result:

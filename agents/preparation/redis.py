@@ -148,6 +148,11 @@ def _wrong_settings(own: Mapping[str, str], file: Path) -> Iterator[str]:
         yield Cause(f"{file} enables Redis Cluster, which has a failover of its own", "cluster-enabled")
 
 
+def processes(parameters: Mapping[str, str]) -> list[int]:
+    folder = settings(Path(parameters.get("config") or _theirs())).get("dir", "")
+    return Server(("redis-server", "valkey-server"), "", Path(folder), "", ()).processes() if folder else []
+
+
 def lasting(parameters: Mapping[str, str]) -> Result:
     """Inspect a server that the cluster runs with these parameters."""
     programs = parameters.get("bin", "redis-server"), parameters.get("client_bin", "redis-cli")

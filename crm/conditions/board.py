@@ -16,6 +16,7 @@ from crm.conditions.rounds import INSPECTED, Key, Rounds
 Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
 _OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents")
+_OF_FIREWALLS: Final = ("forwarded", "own", "open_on")
 
 
 def rows_of(rounds: Rounds, now_ms: int) -> list[Row]:
@@ -29,6 +30,7 @@ def rows_of(rounds: Rounds, now_ms: int) -> list[Row]:
             **({"occasion": entry.occasion} if kind in INSPECTED else {}),
             "obstacles": list(map(asdict, entry.result.obstacles)),
             **{name: getattr(entry.result, name) for name in ("shared", "files", "listens", "answered")},
+            **{name: value for name in _OF_FIREWALLS if (value := getattr(entry.result, name))},
             **{
                 name: getattr(entry.result, name)
                 for name in _OF_APPLICATIONS

@@ -7,15 +7,18 @@ from __future__ import annotations
 
 import asyncio
 import json
+import socket
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
 from agents.conditions import client
 from agents.conditions.check import Check, Result, Topic, lacks_network
+from agents.conditions.port_probe import MAX_TRIED, knock
 from crm.conditions.asking import FIRST_RANDOM_PORT, Asking, askers
+from crm.conditions.firewalls import Door, Firewalls
 from crm.daemon import clock
 from crm.daemon.availability import Recorder
 from crm.daemon.node import Node
@@ -30,6 +33,7 @@ _LISTENING: Final = (Topic.ADDRESS, Topic.UNIT, Topic.CONTAINER)
 @dataclass(slots=True)
 class _Service:
     asking: Asking = field(default_factory=Asking)
+    firewalls: Firewalls = field(default_factory=Firewalls)
     attempts: int = 0
     silent_ms: int = 0
     """The beginning of the silence that is not recorded yet, since the epoch."""
@@ -72,7 +76,44 @@ class ClientChecks:
         service = self._services.get(_identity(check)) or _Service()
         return service.asking.is_in_doubt or (not service.asking.proven and service.attempts < EAGER)
 
-    async def ask(self, check: Check) -> Result | None:
+    async def ask(self, check: Check, round_ms: int) -> Result | None:
+        asked, tried = await asyncio.gather(self._ask(check), self._try_firewalls(check, round_ms))
+        return asked and replace(asked, obstacles=(*asked.obstacles, *tried.obstacles), open_on=tried.open_on)
+
+    async def _try_firewalls(self, check: Check, round_ms: int) -> Result:
+        """Try the service's ports at the node whose next member this one is."""
+        firewalls, members = (self._services.get(_identity(check)) or _Service()).firewalls, {*self._board.members}
+        if not (home := self._runs_on(check)):
+            return Result()
+        told = (each.open_on.get(home, ()) for each in self._board.results(check.key, members))
+        open_at_home = {port for each in told for port in each}
+        doors = [
+            Door(node, each.own, port)
+            for node in members
+            if askers(members | {self._me}, node)[:1] == [self._me]
+            for each in self._board.results((Topic.ADDRESS, check.subject), (node,))
+            for port in (self._filtered_ports(check, home) if node == home else sorted(open_at_home))
+            if each.own
+        ]
+        due = firewalls.due(doors, home, round_ms, clock.now_ms())
+        knocks = (in_loose_thread(partial(knock, socket.SOCK_STREAM, "", each.address, each.port)) for each in due)
+        for door, answer in zip(due, await asyncio.gather(*knocks), strict=True):
+            firewalls.on_answer(door, answer, clock.now_ms())
+        return firewalls.result(home, open_at_home)
+
+    def _filtered_ports(self, check: Check, home: str) -> list[int]:
+        """Return the service's ports that pass the input rules of a firewall. Those of containers are forwarded."""
+        keys = ((kind, part) for part in _working(check) for kind in (Topic.ADDRESS, Topic.UNIT))
+        ports = {
+            port
+            for key in keys
+            for each in self._board.results(key, (home,))
+            for host, port in each.listens
+            if host in ("", check.given["ip"]) and port < FIRST_RANDOM_PORT and port not in each.forwarded
+        }
+        return sorted({*ports, *check.given["ports"]})[:MAX_TRIED]
+
+    async def _ask(self, check: Check) -> Result | None:
         service, began_ms = self._services.get(_identity(check)) or _Service(), clock.epoch_ms()
         service.attempts += 1
         home = self._home(check)
@@ -100,9 +141,12 @@ class ClientChecks:
 
     def _home(self, check: Check) -> str:
         """Return the node on which the whole service runs; "" if there is none, or if others ask it."""
-        homes = set.intersection(*(self._availability.places(each, watched=True) for each in _working(check)))
-        home = min(homes, default="")
+        home = self._runs_on(check)
         return home if self._me in askers({*self._board.members, self._me}, home) else ""
+
+    def _runs_on(self, check: Check) -> str:
+        homes = set.intersection(*(self._availability.places(each, watched=True) for each in _working(check)))
+        return min(homes, default="")
 
     def _offered(self, check: Check, home: str, asking: Asking) -> list[str]:
         keys = ((kind, part) for part in _working(check) for kind in _LISTENING)

@@ -13,7 +13,7 @@ import logging
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from typing import Any, Final
 
@@ -47,6 +47,8 @@ POST_MS_PER_CHECK: Final = 8
 PATIENCE_S: Final = 0.1
 """Time after which the next quick check begins beside one that has not ended."""
 _PROGRAMS: Final = {"agents.inspections": INSPECTED, "crm.node_checks": RARE}
+_WITH_UPKEEP: Final = (Topic.HOLDER, Topic.UNIT, Topic.CONTAINER)
+"""These also report what other managers do to the resource (`agents.upkeep`)."""
 _POST: Final = "conditions.post"
 _REPEAT: Final = "checks.repeat"
 
@@ -77,7 +79,8 @@ class ConditionChecks:
         await self._tasks.cancel()
 
     def on_record(self, record: Mapping[str, Any]) -> None:
-        if record["event"] in ("action", "action_result") and record["operation"] not in ("monitor", "notify"):
+        acts = record["event"] in ("action", "action_result") and record["operation"] not in ("monitor", "notify")
+        if acts or record["event"] == "upkeep":
             self._rounds.on_operation(record["resource"].partition(":")[0], now_ms())
         elif record["event"] == "view":
             self._node.conditions.keep(self._members().values())
@@ -142,6 +145,10 @@ class ConditionChecks:
         self._clients.use(checks)
 
     def _end(self, entry: Entry, result: Result | None) -> None:
+        if result is not None and entry.check.kind in _WITH_UPKEEP:
+            result = replace(
+                result, obstacles=(*result.obstacles, *self._node.executing.obstacles(entry.check.subject))
+            )
         self._rounds.on_result(entry, result, now_ms())
         self._has_news = True
 
@@ -228,7 +235,7 @@ class ConditionChecks:
         self._end(entry, result)
 
     async def _client(self, entry: Entry) -> None:
-        self._end(entry, await self._clients.ask(entry.check))
+        self._end(entry, await self._clients.ask(entry.check, self._rounds.round_ms))
         if self._clients.is_urgent(entry.check):
             entry.due_ms = now_ms() + self._rounds.quick_ms // 4
 

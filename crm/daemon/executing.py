@@ -14,15 +14,18 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Protocol
 
 from agents.command import clean_reason, too_slow
+from agents.conditions.obstacle import Obstacle
 from agents.exits import Exits
 from agents.inputs import Inputs
 from agents.metadata import Descriptions, advised_ms
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
+from agents.upkeep.core import Upkeep
 from crm.cib.inventory import Inventory
 from crm.controller import messages
 from crm.controller.graph import ResourceDefinition
@@ -70,6 +73,8 @@ class ExecutorHost:
     """Returns whether this node still has its storage. It may have to ask the fence devices first."""
     started_by_others: Callable[[str], None] = lambda resource: None
     """Gets a resource whose unit has started, although it counts as stopped here."""
+    may_repair: Callable[[str], bool] = lambda resource: False
+    """Returns whether the cluster still lets this node change a resource (`agents.upkeep`)."""
 
 
 class Executing:
@@ -87,6 +92,10 @@ class Executing:
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._exits = Exits(runner.paths.rsctmp, self._on_exit, self._on_start)
         self._inputs = Inputs(runner.paths.rsctmp, self._on_exit)
+        self._prepared = partial(prepare_operation.run, runner, certify=host.certify, secrets=host.secrets)
+        self._upkeep = (
+            Upkeep(runner, self._prepared, self._holds, self._on_exit, self._tell) if runner.supervises else None
+        )
         self._running = Tasks(host.broken)
         self._configured: frozenset[str] = frozenset()
 
@@ -133,6 +142,10 @@ class Executing:
         """Run the recurring operations of a resource at once."""
         self._perform(self.core.look_now(resource, now_ms(), epoch_s()))
 
+    def obstacles(self, resource: str) -> list[Obstacle]:
+        """Return what other managers of this machine do to a resource."""
+        return self._upkeep.obstacles(resource) if self._upkeep else []
+
     def forget(self, resource: str, entry_id: str | None) -> None:
         if entry_id is None:
             self._perform(self.core.forget(resource))
@@ -148,6 +161,8 @@ class Executing:
         self._exits.close()
         self._inputs.close()
         await self._running.cancel()
+        if self._upkeep:
+            self._upkeep.close()
         await self._learning.close()
 
     def leave(self) -> None:
@@ -191,6 +206,12 @@ class Executing:
     def _on_exit(self, resource: str) -> None:
         self._perform(self.core.on_exit(resource, now_ms(), epoch_s()))
 
+    def _holds(self, resource: str) -> bool:
+        return self.core.is_holding(resource) and self._host.may_repair(resource)
+
+    def _tell(self, resource: str, text: str) -> None:
+        self._host.record("upkeep", {"resource": resource, "text": text})
+
     async def _run(self, call_id: int, operation: Operation) -> None:
         agent = self.runner.resolve(operation.agent) if self.runner.supervises else None
         if agent is not None and (operation.interval_ms or agent.standard == Standard.SYSTEMD):
@@ -208,7 +229,7 @@ class Executing:
                 reason = "this node is cut off from its storage, and has to be unfenced first"
                 result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, reason)
             else:
-                result = await prepare_operation.run(self.runner, operation, self._host.certify, self._host.secrets)
+                result = await (self._upkeep.run if self._upkeep else self._prepared)(operation)
                 result = self._with_advice(operation, result)
         except Exception as error:  # It must not end the crm, and with it all other resources.
             _log.exception("internal error in %s of %s", operation.action, operation.resource)

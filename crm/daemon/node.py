@@ -25,7 +25,9 @@ from functools import partial
 
 from crm.api.server import ApiServer, Hub
 from crm.cib import without_fencing, xml
+from crm.cib.maintenance import is_left_alone
 from crm.cib.replica import Changed, GroupView
+from crm.cib.settings import Reader
 from crm.conditions.board import Board
 from crm.controller.core import Controller
 from crm.controller.effects import (
@@ -136,6 +138,7 @@ class Node:
             connections=self.remotes,
             may_start=self._has_storage,
             started_by_others=self._on_foreign_start,
+            may_repair=self._may_repair,
         )
         node_id = str(settings.node_id)
         return Executing(settings.node_name, node_id, settings.run_dir, machine.runner(), machine.boot(), host)
@@ -288,6 +291,13 @@ class Node:
 
     async def _has_storage(self) -> bool:
         return await self.fencing.storage.may_start()
+
+    def _may_repair(self, resource: str) -> bool:
+        """Return whether this node is in a part of the cluster that runs resources, and manages this one."""
+        settings, view = Reader(self.cib.document, epoch_s()), self.controller.view
+        if view is None or not (view.quorate or settings.option("no-quorum-policy").text in ("ignore", "freeze")):
+            return False
+        return not is_left_alone(settings, resource.partition(":")[0], self.settings.node_name)
 
     def _on_foreign_start(self, resource: str) -> None:
         self.spares.check_now(resource)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import threading
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
 from agents import weight
+from agents.threads import in_loose_thread
+
+__all__ = ["in_loose_thread", "in_own_thread"]
 
 _Result = TypeVar("_Result")
 
@@ -24,18 +26,3 @@ async def in_own_thread(work: Callable[[], _Result]) -> _Result:
         return await asyncio.get_running_loop().run_in_executor(thread, work)
     finally:
         thread.shutdown(wait=False)
-
-
-async def in_loose_thread(work: Callable[[], _Result]) -> _Result:
-    """Call a function that may never return. Unlike a thread of a pool, it does not hold up the end of the process."""
-    future: Future[_Result] = Future()
-    future.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            future.set_result(work())
-        except Exception as error:  # The caller gets it.
-            future.set_exception(error)
-
-    threading.Thread(target=run, daemon=True).start()
-    return await asyncio.wrap_future(future)

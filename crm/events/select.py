@@ -62,6 +62,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
             "action_lost",
             "agent_said",
             "backing_off",
+            "upkeep",
             "kept_stopped",
             "maintenance_ending",
             "spare_checked",

@@ -111,6 +111,17 @@ class Executor:
         orders = ((name, self._resources[name].definition) for name in self.active_resources(agent))
         return {name: dict(order.parameters) for name, order in orders if order is not None}
 
+    def is_holding(self, resource_id: str) -> bool:
+        """Return whether the running agent is a monitor that has last found its resource well, as it should be.
+
+        That ends with the order for a stop, with a cancellation as for maintenance, and with a reported failure.
+        """
+        resource = self._resources.get(resource_id)
+        if resource is None or (job := resource.running) is None or job.over or job.order.target_rc != OcfCode.OK:
+            return False
+        repeat = resource.repeats.get((job.order.action, job.order.interval_ms))
+        return repeat is not None and repeat.last == (OcfCode.OK, ExecStatus.DONE)
+
     def owes_a_result(self) -> bool:
         """Return whether a resource may run here without any history, and an operation is about to report it."""
         unknown = (each for each in self._resources.values() if each.active and not each.entries)

@@ -60,6 +60,7 @@ class Code(StrEnum):
     WAL_UNARCHIVED = "wal-unarchived"
     SETTING_REJECTED = "setting-rejected"
     RESTART_PENDING = "restart-pending"
+    PROGRAM_REPLACED = "program-replaced"
     SLOTS_NOT_COPIED = "slots-not-copied"
     DATABASE_DISK = "database-disk"
     EVENTS_NOT_RUNNING = "events-not-running"
@@ -206,6 +207,7 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.WAL_UNARCHIVED: _of_keeper(Impact.DATA, after=After.DISK),
     Code.SETTING_REJECTED: _of_keeper(Impact.FAILOVER, heading=Heading.CONFIGURATION, incidental=False),
     Code.RESTART_PENDING: _of_keeper(Impact.OTHER, heading=Heading.CONFIGURATION, patience=Patience.LONG),
+    Code.PROGRAM_REPLACED: Row(Impact.OTHER, Heading.WORK, Evidence.CHECK, patience=Patience.LONG, incidental=True),
     Code.SLOTS_NOT_COPIED: _of_keeper(Impact.DATA),
     Code.DATABASE_DISK: _of_keeper(Impact.DATA, heading=Heading.DISKS, after=After.DISK, incidental=False),
     Code.EVENTS_NOT_RUNNING: _of_keeper(Impact.OTHER, heading=Heading.CONFIGURATION),

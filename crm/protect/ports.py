@@ -1,4 +1,4 @@
-"""Tries the UDP ports of a service from another node, and names the ports that were not tried.
+"""Tries the UDP ports of a service and the firewalls of its spares, and names the ports that were not tried.
 
 UDP has no handshake, so only a question in the application's protocol proves something. Vigil can ask DNS.
 """
@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
-from agents.application.facts import DNS_CHECK, DNS_PORT
+from agents.application.facts import DNS_CHECK, DNS_PORT, PORT_CHECK
+from agents.conditions.port_probe import MAX_TRIED, how_to_open
 from agents.health_check import port_of, url_of
 from crm.protect import nodes
 from crm.work.plan import Report
@@ -41,6 +42,34 @@ def by_udp(target: Target, ip: str, hosts: Survey, home: str, other: str) -> Rep
             (), (wrong, f"Let the server listen on {ip} itself. See:  crm help guide/applications"), remaining
         )
     return Report((f"{other} gets a DNS answer from {ip} by UDP.",), remaining=remaining)
+
+
+def of_spares(target: Target, ip: str, hosts: Survey, home: str, other: str) -> Report:
+    """Try the service's TCP ports on the spares, as the rounds do (`crm.conditions.firewalls`)."""
+    own = {node: each.address.own for node, each in hosts.machines.items() if each.address.own}
+    if not {home, other} <= own.keys():
+        return Report(())
+    units = hosts.machines[home].units.values()
+    forwarded = {port for unit in units for _, port in unit.forwarded}
+    ports = sorted({port for unit in units for host, port in unit.listens if host in ("", ip)} - forwarded)[:MAX_TRIED]
+
+    def closed(asker: str, node: str, ports: Sequence[int]) -> dict[int, str]:
+        order = {"step": "ask", "ip": own[node], "units": "", "stop": ""}
+        checks = "\n".join(f"{PORT_CHECK}{port}" for port in ports)
+        answers = nodes.call(target, "application.inspect", asker, checks=checks, **order) if ports else {}
+        return {port: verb for port in ports if (verb := answers[f"{PORT_CHECK}{port}"])}
+
+    ports = sorted({*ports} - closed(other, home, ports).keys())
+    found = {node: closed(home, node, ports) for node in own if node != home and ports}
+    return Report(
+        tuple(f"No firewall closes {_named('TCP', {*ports})} on {node}." for node, each in found.items() if not each),
+        remaining=tuple(
+            f"The firewall of {node} {next(iter(each.values()))} {_named('TCP', {*each})}, so no client is served "
+            f"there after a failover. On {node}, {how_to_open(each)}."
+            for node, each in found.items()
+            if each
+        ),
+    )
 
 
 def untested_tcp(ip: str, listens: Sequence[tuple[str, int]], checks: Iterable[str]) -> Iterator[str]:

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from agents.conditions.client import public_checks
+from agents.conditions.port_probe import how_to_open
+from agents.health_check import port_of, url_of
 from agents.secrecy import covered
 from crm.cib.settings import Reader
 from crm.protect import nodes, obstacles, ports
@@ -52,8 +54,8 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
         *in_faults(target, state, name),
         *_remaining(state, design, service, found, hosts, home),
     )
-    wrappers = (each for each in found.machines[home].units.values() if each.parts)
-    watched = (f"{each.name} is watched through {', '.join(each.parts)}." for each in wrappers)
+    wrappers = (each for each in found.machines[home].units.values() if each.parts or each.containers)
+    watched = (f"{each.name} is watched through {', '.join((*each.parts, *each.containers))}." for each in wrappers)
     return Report((f"{name} runs on {home}.", *watched, *asked.done), asked.failures, remaining)
 
 
@@ -79,8 +81,9 @@ def _from_outside(target: Target, design: Design, hosts: Survey, home: str) -> R
         return Report((), remaining=(f"No other node is online, so nobody has asked {ip} from outside.",))
     checks = public_checks(ip, design.checks, listens)
     tcp, udp = _by_tcp(target, ip, checks, hosts, home, other), ports.by_udp(target, ip, hosts, home, other)
-    remaining = (*tcp.remaining, *ports.untested_tcp(ip, listens, checks), *udp.remaining)
-    return Report((*tcp.done, *udp.done), (*tcp.failures, *udp.failures), remaining)
+    spares = ports.of_spares(target, ip, hosts, home, other)
+    remaining = (*spares.remaining, *tcp.remaining, *ports.untested_tcp(ip, listens, checks), *udp.remaining)
+    return Report((*tcp.done, *udp.done, *spares.done), (*tcp.failures, *udp.failures), remaining)
 
 
 def _by_tcp(target: Target, ip: str, checks: Sequence[str], hosts: Survey, home: str, other: str) -> Report:
@@ -93,7 +96,8 @@ def _by_tcp(target: Target, ip: str, checks: Sequence[str], hosts: Survey, home:
     lines = tuple(f"{other} gets no good answer from {covered(check)}: {why}." for check, why in failed.items())
     if answered := [covered(check) for check in checks if check not in failed]:
         return Report((f"{other} gets an answer from {', '.join(answered)}.",), remaining=lines)
-    hint = f"Check the firewall of {home}, and the application's settings."
+    closed = how_to_open(port_of(url) for url in map(url_of, checks) if url)
+    hint = f"Check the firewall of {home}, and the application's settings. If a port is closed, {closed}."
     if listens and not any(host in ("", ip) for host, _ in listens):
         where = ", ".join(f"{host} port {port}" for host, port in listens)
         hint = f"The service listens only on {where}. Let it listen on {ip}, or on all addresses."
@@ -121,7 +125,7 @@ def unwatched(units: Sequence[Unit], again: str, *, checked: bool) -> Iterator[s
             yield f"{part} does not stop with {unit.name}, so it can run on two nodes. Give it PartOf={unit.name}."
     if checked:
         return
-    if blind := ", ".join(each.name for each in units if each.wrapper and not each.parts):
+    if blind := ", ".join(each.name for each in units if each.wrapper and not (each.parts or each.containers)):
         yield f"systemd sees no process of {blind}, so only a check can notice a crash:  {again} --check URL"
     elif any(each.parts for each in units):
         yield f"Only a check can notice a hang, or a crash outside the watched units:  {again} --check URL"

@@ -80,7 +80,7 @@ def write(configuration: Configuration, design: Design) -> Service:
     if design.ip and design.ip not in before.addresses:
         added = address(configuration, design, before)
         order = order if added in order else [added, *order]
-    checks = _checks(configuration, design, before, dict(zip(design.units, ids(units), strict=True)))
+    checks = write_checks(configuration, design, before, dict(zip(design.units, ids(units), strict=True)))
     if set(members := ids(group.iter("primitive"))) != {*order, *checks} or in_order(members, order) != members:
         for name in (*order, *checks):
             if name not in members:
@@ -151,7 +151,7 @@ def address(configuration: Configuration, design: Design, before: Service) -> st
     return element.get("id", "")
 
 
-def _checks(configuration: Configuration, design: Design, before: Service, units: Mapping[str, str]) -> list[str]:
+def write_checks(configuration: Configuration, design: Design, before: Service, units: Mapping[str, str]) -> list[str]:
     """Write the checks, and return their ids. `units`: the id of each unit's primitive."""
     root, found = configuration.root, []
     spare = [element for check, element in before.checks.items() if check not in design.checks]

@@ -84,7 +84,7 @@ class Takeover:
     def order_for(self, node: str) -> Order:
         units = self.found.machines[node].units
         running = [name for name in self.new_units if units[name].running]
-        due = [name for name in self.design.units if units[name].enabled or name in running]
+        due = [name for name in self.design.units if units[name].enabled or units[name].restarting or name in running]
         return Order(due, stop=() if node == self.home else running)
 
     def steps(self) -> Iterator[str]:
@@ -97,6 +97,8 @@ class Takeover:
                 yield f"The cluster takes over {unit}, which runs on {self.home}."
             if enabled := [node for node, each in self.found.of(unit).items() if each.enabled]:
                 yield f"systemd no longer starts {unit} at boot on {', '.join(enabled)}."
+            if armed := sorted({name for each in self.found.of(unit).values() for name in each.restarting}):
+                yield f"The cluster restarts {', '.join(armed)} from now on, and switches the restart policy off."
         yield from self.files.steps if self.files else ()
 
     def questions(self) -> Iterator[str]:

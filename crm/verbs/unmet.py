@@ -26,6 +26,7 @@ _PREVENT_A_START: Final = frozenset(
     (
         *(Unmet.PATH_MISSING, Unmet.PATH_UNUSABLE, Unmet.SOFTWARE_MISSING, Unmet.ACCOUNT_MISSING),
         *(Unmet.UNIT_UNUSABLE, Unmet.HOST_UNFIT, Unmet.PORT_TAKEN, Unmet.NO_NETWORK, Unmet.TEST_FAILED),
+        Unmet.PORT_CLOSED,
     )
 )
 _OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH)
@@ -127,7 +128,8 @@ class Results:
             own = self._results[check].obstacles
             absent = sorted({*comparing.absent_files(files, check.node)} - {each.path for each in own})
             for each in (*told_apart(own), *(missing(check.subject, "file", path) for path in absent)):
-                yield check, each.on(check.node)
+                node = each.about if each.code is Unmet.PORT_CLOSED else check.node  # No node can try its own firewall.
+                yield replace(check, node=node), each.on(node)
         if len(checks) > 1:
             oldest = replace(max(checks, key=lambda each: each.age_s), node="")
             yield from ((oldest, each) for each in _differences({each.node: self._results[each] for each in checks}))
@@ -162,6 +164,10 @@ class Results:
         if obstacle.code is Unmet.NO_ANSWER:
             own = (found for each, found in self._results.items() if (each.node, each.subject) == (check.node, name))
             return self._runs(name, obstacle.about) and not any(map(lacks_network, own))
+        if obstacle.code is Unmet.PORT_CLOSED:
+            spare = self._state.nodes_by_name.get(check.node.lower())
+            is_up = spare is not None and spare.online and not (spare.unclean or spare.maintenance)
+            return is_up and self.may_run(name, check.node) and not self._runs(name, check.node)
         if obstacle.code is Unmet.PORT_TAKEN:
             return not self._runs(name, check.node)
         if obstacle.code in (Unmet.NOT_SHARED, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):

@@ -43,6 +43,7 @@ primitive {id} ocf:vigil:PostgreSQL \\
     "mariadb": "MariaDB with standbys and an address\n%% id=db: what the names begin with"
     + _COMMON
     + """%% replication=sync: sync; or strict, which stops writes without a standby
+%% folder? /srv/mysql: the data, if they are not where the server's options say
 %% read_ip? 192.0.2.103: an address for reading, on a standby if one is current
 primitive {id} ocf:vigil:MariaDB \\
   params [[datadir={folder}]] [[port={port}]] [[first_primary={primary}]] replication={replication} password=lrm:// \\

@@ -21,7 +21,7 @@ CRM = str(Path(sys.executable).with_name("crm"))
 KNOCK = """
 import socket, sys
 from concurrent.futures import ThreadPoolExecutor
-from crm.shell.cluster.port_probe import knock
+from agents.conditions.port_probe import knock
 there, nobody = sys.argv[1:]
 cases = [(kind, there, port) for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM) for port in (1, 2, 3, 4)]
 cases.append((socket.SOCK_STREAM, nobody, 1))

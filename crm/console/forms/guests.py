@@ -25,6 +25,12 @@ def container(source: Source) -> Form:
         Field("name", "Name", help="A container of podman, or the name for a new one", required=True),
         Field("image", "Image", help="For a new container. Each node must have it"),
         Field("ip", "Address", help="An unused IP address that moves with the container", hint="such as 192.0.2.10"),
+        Field(
+            "check",
+            "Check",
+            help="A URL or a command. If it fails, the container restarts",
+            hint="such as http://192.0.2.10/",
+        ),
         Field("publish", "Ports", hint="such as 80:8080 443:8443"),
         Field("volume", "Folders", hint="such as /srv/shop:/data"),
         volumes.FOLDERS,
@@ -38,7 +44,10 @@ def _form(source: Source, agent: str, title: str, fields: tuple[Field, ...]) -> 
         name, ip, image, nodes = (changes.get(each, "").strip() for each in ("name", "ip", "image", "nodes"))
         options = ((each, word) for each in ("publish", "volume", "env") for word in shlex.split(changes.get(each, "")))
         try:
-            wish = GuestWish(agent, name, tuple(nodes.split()), None, ip, image, tuple(options), needs.wish(changes))
+            checks = (check,) if (check := changes.get("check", "").strip()) else None
+            wish = GuestWish(
+                agent, name, tuple(nodes.split()), None, ip, image, tuple(options), needs.wish(changes), checks
+            )
             return taking.plan(source.target, configuration, wish, volumes.wish(changes))
         except ApiError as error:
             raise ValueError(error.message) from None

@@ -107,6 +107,6 @@ class DatabaseMethods(NodeMethods):
     async def _on(self, server: str, step: str, job: dict[str, Any], by: str = "") -> dict[str, Any]:
         return await self._steps.on(server, table.steps_of(table.DATABASE)[step], job, by)
 
-    def _job_here(self, order: dict[str, Any], _: orders.Member) -> dict[str, Any]:
+    def _job_here(self, order: dict[str, Any], member: orders.Member) -> dict[str, Any]:
         self._need_unmanaged(order["service"], order.get("folder", ""))
-        return {**order, "node": self.node.settings.node_name}
+        return {**order, "node": self.node.settings.node_name, "run_dir": str(member.run_dir)}

@@ -61,19 +61,20 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     guest = max(found, key=lambda each: name in (each.id, each.service.name))
     service = guest.service
     leaving = (*ids(service.addresses.values()), guest.id)
+    checks = tuple(ids(service.checks.values()))
     problems = [*obstacles.unsettled(state_in(cib))]
-    for other in (each for each in service.members if each not in leaving):
+    for other in (each for each in service.members if each not in (*leaving, *checks)):
         problems.append(f"its group also has {other}; see:  crm configure modgroup {service.name} remove {other}")
     if problems:
         raise WizardError(f"{name} cannot be given back yet; nothing was changed", problems)
     mirror = mirror_of(cib, service.name)
-    own = {service.name, *leaving, *((mirror.id, mirror.clone) if mirror else ())}
+    own = {service.name, *leaving, *checks, *((mirror.id, mirror.clone) if mirror else ())}
     ties = (each for each in Dependencies(cib).needs if each.firm and (each.first in own) != (each.second in own))
     questions = dict.fromkeys(
         f"The cluster will no longer know that {each.second} needs {each.first}." for each in ties
     )
     back = GuestReturn(
-        shlex.join(("crm", "unprotect", name)), (), tuple(service.addresses), leaving, {}, (), guest, mirror=mirror
+        shlex.join(("crm", "unprotect", name)), (), tuple(service.addresses), leaving, {}, checks, guest, mirror=mirror
     )
     back.assume(configuration)
     step = f"{'libvirt' if guest.agent == MACHINE else 'podman'} takes {name} back, without a stop."

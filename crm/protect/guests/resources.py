@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
 _AGENTS: Final = {MACHINE: VirtualMachine, CONTAINER: Container}
+WARMUP_S: Final = 90
 _ABOVE: Final = {Kind.MOUNT_POINT: "", Kind.VOLUME_GROUP: "/dev", Kind.DRBD_RESOURCE: "/dev/drbd/by-res"}
 """The kinds of claims that provide files or devices, and the folders in which these appear."""
 
@@ -109,6 +110,8 @@ class Design:
     ip: str = ""
     nodes: tuple[str, ...] = ()
     stores: tuple[Store, ...] = ()
+    checks: tuple[str, ...] | None = None
+    """None: keep the present ones."""
 
 
 def write(configuration: Configuration, design: Design) -> Guest:
@@ -127,6 +130,11 @@ def write(configuration: Configuration, design: Design) -> Guest:
         address = resources.address(configuration, resources.Design(service.name, {}, design.ip, ()), service)
         if address not in service.members:
             resource_in(root, service.members[0]).addprevious(resource_in(root, address))
+    if design.checks is not None:
+        # A container has no unit, so the check only gets the resource to restart.
+        wanted = resources.Design(service.name, {"": (WARMUP_S, 0)}, design.ip, design.checks)
+        for check in resources.write_checks(configuration, wanted, service, {"": element.get("id", "")}):
+            service.element.append(resource_in(root, check))
     resources.end_leaving(configuration, service.element)
     resources.keep_on(configuration, service.name, design.nodes)
     for store in design.stores:

@@ -18,13 +18,14 @@ from agents.conditions.client import public_checks
 from agents.folders.scope import is_within
 from agents.guests import run_line
 from agents.guests.facts import CONTAINER, MACHINE, Copy, Order
+from agents.secrecy import covered
 from crm.api.node_names import spelled
 from crm.editing.configuration import Configuration
 from crm.editing.review import plan as planning
 from crm.protect import needs, nodes, obstacles, proof
 from crm.protect.guests import hosts, judgement, resources
 from crm.protect.guests.resources import Design, Guest
-from crm.protect.service import LEAVING, allowed, constraint, services, staying
+from crm.protect.service import LEAVING, allowed, constraint, ids, services, staying
 from crm.protect.taking import assume_found
 from crm.protect.work import SETTLED, refusal
 from crm.verbs import catching_up
@@ -50,11 +51,21 @@ class Takeover:
     taken: Mapping[str, Copy]
     reserving: str
     remarks: tuple[str, ...]
+    home: str = ""
+    new_checks: tuple[str, ...] = ()
+    """Those that the running container must pass on `home`. They would stop it on every node."""
 
     def actions(self) -> Iterator[Action]:
         yield from map(self._taking, sorted(self.taken, key=lambda node: self.taken[node].running))
         if self.reserving:
             yield nodes.reserving(self.reserving, self.design.ip)
+        if self.new_checks:
+            yield Action(f"Run the checks on {self.home}.", self._need_good_checks, "")
+
+    def _need_good_checks(self, run: Run) -> None:
+        if failed := nodes.ask(run.target, self.home, self.new_checks).items():
+            problems = [f"{self.home}: it runs, but fails the check {covered(check)}: {why}" for check, why in failed]
+            raise refusal(self.design.name, problems)
 
     def _taking(self, node: str) -> Action:
         name, found = self.design.name, self.taken[node]
@@ -181,13 +192,19 @@ class _Inquiry:
         if stays and self.hosts[self.home].image != self.original.image:
             yield f"{name} still runs an earlier image of that name:  crm resource restart {name}"
 
+    def new_checks(self) -> tuple[str, ...]:
+        """Return the checks that can be tried now, because the container runs on as it is."""
+        stays = self.home and not (self.present and self.design().parameters)
+        present = self.present.service.checks if self.present else {}
+        return tuple(each for each in self.wish.checks or () if stays and each not in present)
+
     def design(self) -> Design:
         wish, before = self.wish, self.present.parameters if self.present else {}
         # Remote nodes cannot be inspected.
         only = self.members if not self.present and len(self.members) < len(self.state.nodes) else ()
         changed = {name: value for name, value in self.parameters.items() if before.get(name) != value}
         stores = tuple(dict.fromkeys(self.stores.values()))
-        return Design(wish.agent, wish.name, changed, self.live, wish.ip, wish.nodes or only, stores)
+        return Design(wish.agent, wish.name, changed, self.live, wish.ip, wish.nodes or only, stores, wish.checks)
 
 
 def plan(target: Target, configuration: Configuration, wish: GuestWish, mounted: Sequence[str] = ()) -> Work:
@@ -205,7 +222,8 @@ def plan(target: Target, configuration: Configuration, wish: GuestWish, mounted:
     name = guest.service.name
     needed = needs.write(configuration, name, wish.needs)
     if asked.home:
-        assume_found(configuration.root, guest.service.name, guest.service.members, asked.home, state.now)
+        running = [each for each in guest.service.members if each not in ids(guest.service.checks.values())]
+        assume_found(configuration.root, guest.service.name, running, asked.home, state.now)
 
     taken = [node for node, each in asked.copies.items() if each.parameters and asked.is_new and wish.agent == MACHINE]
     reserving = asked.home if wish.ip and not (asked.old_ip or asked.found.with_address) else ""
@@ -220,7 +238,14 @@ def plan(target: Target, configuration: Configuration, wish: GuestWish, mounted:
         *needs.loosened(configuration, name, wish.needs),
         *needs.disturbance(configuration, wish.needs, guest.service.members if asked.is_new else ()),
     )
-    takeover = Takeover(asked.design(), {node: asked.copies[node] for node in taken}, reserving, tuple(asked.remarks()))
+    takeover = Takeover(
+        asked.design(),
+        {node: asked.copies[node] for node in taken},
+        reserving,
+        tuple(asked.remarks()),
+        asked.home,
+        asked.new_checks(),
+    )
 
     def edit(cib: _Element) -> None:
         written = resources.write(Configuration(cib, cib), takeover.design)
@@ -258,12 +283,12 @@ def _from_outside(target: Target, state: ClusterState, guest: Guest, home: str) 
         return Report(
             (), remaining=(f"Nobody has asked {ip}: that needs a published port and a second node.",) * bool(ip)
         )
-    checks = public_checks(ip, (), ports)
+    checks = public_checks(ip, tuple(guest.service.checks), ports)
 
     def silence() -> str:
-        return "; ".join(f"{check}: {why}" for check, why in nodes.ask(target, other, checks).items())
+        return "; ".join(f"{covered(check)}: {why}" for check, why in nodes.ask(target, other, checks).items())
 
     if failed := catching_up.wait(silence, proof.OPEN_PORT_S):
         hint = f"It may still be starting. See on {home}:  podman logs {guest.parameters['name']}"
         return Report((), (f"{other} gets no answer from {failed}.", hint))
-    return Report((f"{other} gets an answer from {', '.join(checks)}.",))
+    return Report((f"{other} gets an answer from {', '.join(map(covered, checks))}.",))

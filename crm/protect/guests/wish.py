@@ -11,6 +11,7 @@ from typing import Final
 
 from agents.guests import run_line
 from agents.guests.facts import GUEST_NAME, MACHINE
+from agents.health_check import url_of
 from crm.protect.wish import NeedsWish
 from crm.wizards.recipes import WizardError
 
@@ -34,6 +35,8 @@ class GuestWish:
     image: str = ""
     options: tuple[run_line.Option, ...] = ()
     needs: NeedsWish = field(default_factory=NeedsWish)
+    checks: tuple[str, ...] | None = None
+    """(): none."""
 
     def checked(self) -> GuestWish:
         """Return the wish with its address in the usual form. Raise WizardError with all mistakes."""
@@ -50,9 +53,14 @@ class GuestWish:
             ip = self.ip and str(ipaddress.ip_interface(self.ip).ip)
         except ValueError:
             problems.append(f"the address is {self.ip!r}; expected one such as 192.0.2.10")
+        for check in self.checks or ():
+            try:
+                url_of(check)
+            except ValueError as error:
+                problems.append(str(error))
         if problems:
             raise WizardError("nothing was changed", problems)
-        return replace(self, ip=ip)
+        return replace(self, ip=ip, checks=self.checks and tuple(dict.fromkeys(self.checks)))
 
     @property
     def again(self) -> str:
@@ -62,9 +70,18 @@ class GuestWish:
     @property
     def line(self) -> str:
         options = (("image", self.image), ("ip", self.ip), *self.options, *(("node", each) for each in self.nodes))
+        checks = (
+            ["--no-check"] if self.checks == () else [word for each in self.checks or () for word in ("--check", each)]
+        )
         live = {None: [], True: ["--live"], False: ["--no-live"]}[self.live]
         return shlex.join(
-            (*self.again.split(), *run_line.words_of(each for each in options if each[1]), *live, *self.needs.words)
+            (
+                *self.again.split(),
+                *run_line.words_of(each for each in options if each[1]),
+                *live,
+                *checks,
+                *self.needs.words,
+            )
         )
 
     def applied_to(self, parameters: Mapping[str, str], old_ip: str) -> dict[str, str]:

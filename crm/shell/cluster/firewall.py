@@ -12,9 +12,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from agents.conditions.port_probe import Answer, knock, opening_commands
 from crm.config import ports
 from crm.config.model import ABSENT, Config, Endpoint
-from crm.shell.cluster.port_probe import Answer, knock
 from crm.shell.session import ShellError
 
 if TYPE_CHECKING:
@@ -68,14 +68,9 @@ def try_nodes(config: Config, only: Collection[str] | None = None) -> list[Trial
 
 def commands(needed: Iterable[ports.Port], where: str = "on every node") -> list[str]:
     """Return the lines that tell how to open ports."""
-    wanted = list(needed)
-    rules = (f"nft insert rule inet filter input {each.protocol} dport {each.number} accept" for each in wanted)
-    added = " ".join(f"--add-port={each}" for each in wanted)
     return [
         f"to open the ports, type {where} the line for its firewall:",
-        f"  firewalld:  firewall-cmd {added} && firewall-cmd --permanent {added}",
-        f"  ufw:        {' && '.join(f'ufw allow {each}' for each in wanted).replace('-', ':')}",
-        f"  nftables:   {' && '.join(rules)}",
+        *(f"  {name + ':':<12}{line}" for name, line in opening_commands(map(str, needed)).items()),
         "  (nftables: use the names of your table and chain, and add the rules to nftables.conf for the next boot)",
     ]
 

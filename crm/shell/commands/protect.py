@@ -141,7 +141,8 @@ def protect(
     _refuse(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
         (data and vm, "--data is only for units and containers"),
-        ((checks or no_check or name) and not units, "--check, --no-check and --name are only for units"),
+        (name and not units, "--name is only for units"),
+        ((checks or no_check) and vm, "--check and --no-check are only for units and containers"),
         ((as_proposed or test is not None) and not units, "--as-proposed and --test are only for units"),
         ((image or options) and not container, "--image, --publish, --volume and --env need --container"),
         (live is not None and not vm, "--live and --no-live need --vm"),
@@ -149,10 +150,11 @@ def protect(
     )
     needed = NeedsWish(*(tuple(each or ()) for each in (needs, restart_with, beside, no_needs)))
     address, places, agent = ip[0] if ip else "", tuple(nodes or ()), MACHINE if vm else CONTAINER
+    wanted = () if no_check else tuple(checks) if checks else None
     wish = (
-        Wish.of(units, address, () if no_check else checks or None, name, places, files, needed, test)
+        Wish.of(units, address, wanted, name, places, files, needed, test)
         if units
-        else GuestWish(agent, vm or container, places, live, address, image, options, needed)
+        else GuestWish(agent, vm or container, places, live, address, image, options, needed, wanted)
     )
     _fulfil(context, wish, stored, as_json=as_json, accepted=as_proposed)
 

@@ -216,7 +216,10 @@ class Tracking:
     def _script(self, node: str, block: Block, interval: str) -> dict[str, str]:
         """Return the parameters for a `vrrp_script`."""
         command = block.value("script")
-        if re.search(r"/dev/(tcp|udp)/|\[\[ ", command) and not re.match(r"(/(usr/)?bin/)?bash ", command):
+        if re.search(r"[|;&<>`$]", re.sub(r"'[^']*'|\"[^\"]*\"", "", command)):
+            text = "has syntax of a shell. Vigil gives the line to a shell, and keepalived may not; compare the results"
+            self.conf.note(block.place, f"the script of {block.whole} {text}")
+        if re.search(r"/dev/(tcp|udp)/|\[\[ |&>", command) and not re.match(r"(/(usr/)?bin/)?bash ", command):
             command = f"bash -c {shlex.quote(command)}"  # sh is not bash on every system
         return {
             "command": command,

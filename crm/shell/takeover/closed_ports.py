@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from agents.conditions.port_probe import Answer
 from crm.config import Config, for_node
 from crm.shell.cluster import firewall, setup
-from crm.shell.cluster.port_probe import Answer
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 

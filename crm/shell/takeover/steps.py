@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lxml import etree
 
+from agents.conditions.port_probe import Answer
 from crm import config as configuration
 from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import xml
@@ -19,7 +20,6 @@ from crm.editing.configuration import Mode
 from crm.shell.cluster import firewall, service, setup
 from crm.shell.cluster.daemons import await_end, bring_up, running_processes
 from crm.shell.cluster.level import CONFIG
-from crm.shell.cluster.port_probe import Answer
 from crm.shell.loading import load_xml
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, wait_idle

@@ -84,6 +84,8 @@ def _of_resource(found: Found) -> Finding:
     code, head = Code.CONDITION_UNMET, f"{name} on {node}" if node else name
     if found.bars_takeover:
         code, head = Code.SPARE_UNABLE, f"{node} cannot take over {name}"
+    elif obstacle.code is Unmet.REPLACED:
+        code = Code.PROGRAM_REPLACED
     elif obstacle.code is Unmet.NOT_COPIED:
         code = Code.FILES_NOT_COPIED
     elif obstacle.code in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):

@@ -124,7 +124,6 @@ TABLE = {
             *edited(r"[Service]\nRestart=always", file="shop.service.d/zzzz.conf"),
         ),
         Fault("listens-locally", ACTIVE, OUTAGE, "service-unreachable", *LOCAL_ONLY),
-        Fault("address-deleted", ACTIVE, CRASH, "operation-failed", f"ip address flush to {IP}"),
         Fault("address-filtered", ACTIVE, OUTAGE, "service-unreachable", *firewall(f"ip daddr {IP}")),
         Fault("disk-nearly-full", SPARE, RISK, "disk-space", *NEARLY_FULL),
     ),

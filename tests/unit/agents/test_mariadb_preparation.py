@@ -8,6 +8,7 @@ import pwd
 import pytest
 
 from agents.mariadb.options import Options
+from agents.preparation import machine
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import Server
 from agents.preparation.mariadb import describe_keys
@@ -41,3 +42,19 @@ def test_a_key_file_that_is_missing_or_that_a_copy_would_replace_is_refused(desc
         described(file_key_management_filename=tmp_path / "keys")
     with pytest.raises(Obstacle, match="which a copy replaces"):
         described(file_key_management_filename="keys")
+
+
+def test_the_server_is_asked_for_the_folder_that_no_option_names(tmp_path):
+    for name, said in {"my_print_defaults": "--port=3307", "mariadbd": "datadir      /var/lib/mariadb/"}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\necho '{said}'\n")
+        (tmp_path / name).chmod(0o755)
+    assert str(Options(bindir=str(tmp_path)).datadir) == "/var/lib/mariadb"
+
+
+def test_a_database_in_another_usual_place_is_named(tmp_path, monkeypatch):
+    monkeypatch.setattr(machine, "ROOT", tmp_path)
+    for folder in ("var/lib/mysql", "srv/db/mysql", "var/lib/mysql.before-vigil.1"):
+        (tmp_path / folder / "shop").mkdir(parents=True)
+    server = Server((), "mysql", tmp_path / "var/lib/mysql", "3306", ())
+    (found,) = server.other_databases(lambda folder: (folder / "shop").is_dir())
+    assert f"add folder={tmp_path}/srv/db/mysql." in found

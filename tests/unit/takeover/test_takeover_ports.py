@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from agents.conditions.port_probe import Answer, knock
 from crm import config as configuration
 from crm.shell.cluster import firewall, setup
-from crm.shell.cluster.port_probe import Answer, knock
 from crm.shell.session import ShellError
 from crm.shell.takeover import closed_ports
 

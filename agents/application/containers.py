@@ -1,0 +1,79 @@
+"""Adds the containers of a unit to its inspection, and takes their start at boot from the engine."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from agents.application.facts import Unit
+from agents.conditions.obstacle import Obstacle, Unmet
+from agents.engines import naming
+from agents.engines.asking import Container, EngineError, Engines
+from agents.preparation import job
+from agents.preparation.machine import run
+from agents.unit_parts import Properties
+
+LIMIT_S: Final = 20
+_AT_BOOT: Final = "podman-restart.service"
+
+
+def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
+    named = [each for one in family for each in naming.of_unit(one.get("Id", ""), one)]
+    if not named:
+        return unit
+    try:
+        found, fixed = asyncio.run(_ask(named))
+    except EngineError as error:
+        lack = Obstacle(Unmet.HOST_UNFIT, f"the containers of {unit.name} are unknown: {error}", item="engine")
+        return replace(unit, obstacles=(*unit.obstacles, lack))
+    obstacles = [_of_policy(each) for each in fixed] if fixed and _podman_starts_them() else []
+    if not unit.running and (strays := [each.name for each in found if each.running]):
+        cause = f"{', '.join(strays)} runs, although {unit.name} is inactive"
+        remedy = "stop the container. Or start the unit, if the service belongs on this node"
+        obstacles.append(Obstacle(Unmet.NOT_NOW, cause, remedy))
+    published = sorted({place for each in found if each.running for place in each.ports})
+    return replace(
+        unit,
+        obstacles=(*unit.obstacles, *obstacles),
+        containers=[each.name for each in found],
+        restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
+        volumes=sorted({path for each in found for path in each.written}),
+        listens=sorted({*unit.listens, *published}),
+        forwarded=published,
+    )
+
+
+def disarm(unit: Properties) -> None:
+    """Switch off the restart policies of a unit's containers. Raise Obstacle."""
+
+    async def work() -> None:
+        engines = Engines(os.environ, LIMIT_S)
+        await engines.disarm(await engines.containers(naming.of_unit(unit.get("Id", ""), unit)))
+
+    try:
+        asyncio.run(work())
+    except EngineError as error:
+        raise job.Obstacle(f"a restart policy stays on: {error}") from None
+
+
+async def _ask(named: Sequence[naming.Named]) -> tuple[list[Container], list[Container]]:
+    """Return all containers, and those with a restart policy that their engine cannot change."""
+    engines = Engines(os.environ, LIMIT_S)
+    found = await engines.containers(named)
+    armed = [each for each in found if each.starts_at_boot]
+    able = {engine: await engines.can_disarm(engine) for engine in {each.engine for each in armed}}
+    return found, [each for each in armed if not able[each.engine]]
+
+
+def _podman_starts_them() -> bool:
+    shown = run("systemctl", "show", "--value", "--property=UnitFileState,WantedBy,RequiredBy", _AT_BOOT).split()
+    return any(each.startswith("enabled") or "." in each for each in shown)
+
+
+def _of_policy(container: Container) -> Obstacle:
+    cause = f"podman starts {container.name} at boot (--restart={container.policy}), so it can run on two nodes"
+    remedy = "create it again without a restart policy, or end all such starts"
+    return Obstacle(Unmet.STARTS_ITSELF, cause, remedy, f"systemctl disable {_AT_BOOT}", item=container.name)

@@ -1,0 +1,190 @@
+"""Reads from a unit's commands which containers are its own.
+
+Theory of operation. A container belongs to the unit that starts it: by its name, its pod, or its project of Compose.
+`ExecStartPre=` does not count, because it may start a database that several units share. A short shell script is read
+like a command line. What needs a shell to be understood, such as an unknown variable, names nothing.
+
+systemctl shows a command line without its quotes. So the words of a path are joined again until they name a file.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Final
+
+from agents.unit_parts import Properties, commands
+
+PROPERTIES: Final = "ExecStart,ExecStartPost,ExecStop,WorkingDirectory,Environment,EnvironmentFiles,User"
+DOCKER, PODMAN = "docker", "podman"
+MAX_FILE_BYTES: Final = 65536
+_PROGRAM: Final = re.compile(r"(docker|podman)(-compose)?")
+_SHELL: Final = re.compile(rb"#!\s*\S*/(env\s+)?(ba|da|z)?sh\b")
+_OWN_FOLDER: Final = re.compile(r"""\$\(dirname (-- )?(\$\([^()]*\)|[^()]*)\)|\$\{0%/\*\}""")
+_VARIABLE: Final = re.compile(r"\$\{(\w+)\}|\$(\w+)")
+_NAME: Final = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
+_COMPOSE_FILES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+_COMPOSE_VERBS: Final = ("up", "start", "restart", "down", "stop")
+_VERBS: Final = (*_COMPOSE_VERBS, "run", "create", "attach")
+_OTHER_VERBS: Final = ("exec", "logs", "cp", "inspect", "wait", "build", "pull", "machine", "unshare")
+"""Their arguments may look like a verb, as in `docker exec db service cron start`."""
+_ELSEWHERE: Final = ("-H", "--host", "--context", "--remote", "--url", "--connection", "--root")
+_WITH_VALUE: Final = (
+    *("-t", "--time", "--timeout", "-s", "--signal", "--detach-keys", "--cidfile", "--pod-id-file", "--filter"),
+    *("--scale", "--pull", "--wait-timeout", "--exit-code-from", "--no-attach"),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """Containers that one command names. Exactly one of `name`, `pod`, `project` and `unit` is set."""
+
+    engine: str
+    name: str = ""
+    pod: str = ""
+    project: str = ""
+    services: tuple[str, ...] = ()
+    """Those of the project. (): all."""
+    unit: str = ""
+    """podman labels a container with the unit that has created it."""
+
+
+def of_unit(name: str, unit: Properties) -> tuple[Named, ...]:
+    """Return what a unit names. This reads its scripts, and the files of its project."""
+    reader = _Reader(unit)
+    found = reader.read("ExecStart", "ExecStartPost") or reader.read("ExecStop")
+    if not found and PODMAN in reader.engines:
+        found = [Named(PODMAN, unit=name)]
+    is_rootless = unit.get("User", "") not in ("", "root", "0")
+    return tuple(dict.fromkeys(each for each in found if not (is_rootless and each.engine == PODMAN)))
+
+
+class _Reader:
+    def __init__(self, unit: Properties) -> None:
+        self._unit, self._folder = unit, "/"
+        self._variables = dict(each.partition("=")[::2] for each in _words(unit.get("Environment", "")))
+        for path in re.findall(r"(?m)^(/.*) \(ignore_errors=\w+\)$", unit.get("EnvironmentFiles", "")):
+            self._variables |= _assignments(_text(path))
+        self.engines: set[str] = set()
+
+    def read(self, *keys: str) -> list[Named]:
+        found: list[Named] = []
+        for program, line, _ in commands(self._unit, *keys):
+            self._folder = self._unit.get("WorkingDirectory", "").lstrip("!-") or "/"
+            found += self._lines(f"{program} {line.partition(' ')[2]}", in_script=False)
+        return found
+
+    def _lines(self, text: str, *, in_script: bool) -> Iterator[Named]:
+        for command in re.split(r"&&|\|\|?|[;\n]", re.sub(r"(?m)(^|\s)#.*|\\\n", " ", text)):
+            words = _words(_VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], found[0]), command))
+            words = list(takewhile(lambda each: not re.match(r"\d?[<>]|&", each), words))
+            self._variables |= _assignments("\n".join(each for each in words[:2] if "$" not in each))
+            place = next((at for at, each in enumerate(words) if _PROGRAM.fullmatch(os.path.basename(each))), None)
+            if words[:1] in (["echo"], ["printf"], ["logger"]):
+                continue
+            if "cd" in words[:4]:
+                self._folder = os.path.join(self._folder, " ".join(words[words.index("cd") + 1 :]))
+            elif place is not None:
+                yield from self._of_engine(os.path.basename(words[place]), words[place + 1 :])
+            elif not in_script and (script := self._script(words)):
+                text = _OWN_FOLDER.sub(os.path.dirname(script).replace("\\", r"\\"), _text(script))
+                yield from self._lines(text, in_script=True)
+
+    def _script(self, words: Sequence[str]) -> str:
+        """Return the shell script that a command runs, also as the argument of a shell."""
+        is_shell = bool(words) and os.path.basename(words[0]) in ("sh", "bash", "dash")
+        for word in words[1:3] if is_shell else words[:1]:
+            path = os.path.join(self._folder, word)
+            if (content := _content(path)) and (is_shell or _SHELL.match(content)):
+                return path
+        return ""
+
+    def _of_engine(self, program: str, words: Sequence[str]) -> Iterator[Named]:
+        engine = program.partition("-")[0]
+        own = next((words[:at] for at, each in enumerate(words) if each[:1] != "-"), words)
+        remote = self._variables.get("DOCKER_HOST", "").startswith(("tcp:", "ssh:"))
+        if remote or any(each.partition("=")[0] in _ELSEWHERE for each in own):
+            return
+        self.engines.add(engine)
+        verb = next((at for at, each in enumerate(words) if each in (*_VERBS, *_OTHER_VERBS)), None)
+        if verb is None or words[verb] in _OTHER_VERBS:
+            return
+        before, after = words[:verb], words[verb + 1 :]
+        if program != engine or "compose" in before:
+            if words[verb] in _COMPOSE_VERBS and (project := self._project(before)):
+                yield Named(engine, project=project, services=tuple(_operands(after, "--attach")))
+        elif words[verb] in ("run", "create"):
+            names = _values(after, "--name")[:1] if {"network", "volume", "pod"}.isdisjoint(before) else ()
+            yield from (Named(engine, name=each) for each in names if _NAME.fullmatch(each))
+        else:
+            yield from (
+                Named(engine, pod=each) if "pod" in before else Named(engine, each) for each in _operands(after)
+            )
+
+    def _project(self, options: Sequence[str]) -> str:
+        """Return the name of a project, by the rules of Compose. "": it cannot be told."""
+        files = self._paths(options, "-f", "--file")
+        given = self._paths(options, "--project-directory")
+        folder = os.path.normpath(given[0] if given else os.path.dirname(files[0]) if files else self._folder)
+        variables = dict[str, str]()
+        for path in self._paths(options, "--env-file") or [os.path.join(folder, ".env")]:
+            variables |= _assignments(_text(path))
+        variables |= self._variables
+        texts = (_text(each) for each in files or [os.path.join(folder, name) for name in _COMPOSE_FILES])
+        written = [name for text in texts for name in re.findall(r"""(?m)^name:\s*["']?([^\s"'#]+)""", text)]
+        chosen = (*_values(options, "-p", "--project-name"), variables.get("COMPOSE_PROJECT_NAME"), *written[-1:])
+        name = _interpolated(next(filter(None, chosen), os.path.basename(folder)), variables)
+        return "" if "$" in name else re.sub(r"[^-_a-z0-9]", "", name.lower())
+
+    def _paths(self, words: Sequence[str], *options: str) -> list[str]:
+        found = []
+        for at, word in enumerate(words):
+            option, joined, value = word.partition("=")
+            rest = [value, *words[at + 1 :]] if joined else words[at + 1 :]
+            if option in options and rest:
+                paths = [os.path.join(self._folder, " ".join(rest[:end])) for end in range(1, len(rest) + 1)]
+                found.append(next(filter(os.path.exists, reversed(paths)), paths[0]))
+        return found
+
+
+def _interpolated(text: str, variables: Mapping[str, str]) -> str:
+    return re.sub(r"\$\{(\w+)(?::?-([^}]*))?\}", lambda found: variables.get(found[1]) or found[2] or found[0], text)
+
+
+def _values(words: Sequence[str], *options: str) -> list[str]:
+    pairs = ((*word.partition("="), following) for word, following in zip(words, (*words[1:], ""), strict=False))
+    return [value if joined else following for option, joined, value, following in pairs if option in options]
+
+
+def _operands(words: Sequence[str], *also_with_value: str) -> list[str]:
+    pairs = zip(("", *words), words, strict=False)
+    return [word for before, word in pairs if before not in (*_WITH_VALUE, *also_with_value) and _NAME.fullmatch(word)]
+
+
+def _assignments(text: str) -> dict[str, str]:
+    found = re.findall(r"(?m)^\s*(?:export\s+)?(\w+)=(.*)$", text)
+    return {name: value.strip().strip("\"'") for name, value in found}
+
+
+def _words(text: str) -> list[str]:
+    try:
+        return shlex.split(text)
+    except ValueError:
+        return text.split()
+
+
+def _content(path: str) -> bytes:
+    with suppress(OSError, ValueError):
+        if os.path.isfile(path) and os.path.getsize(path) <= MAX_FILE_BYTES:
+            with open(path, "rb") as file:
+                return file.read()
+    return b""
+
+
+def _text(path: str) -> str:
+    return _content(path).decode("utf-8-sig", "replace").replace("\r\n", "\n")

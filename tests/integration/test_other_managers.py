@@ -1,0 +1,182 @@
+"""Another manager of a node removes an address, deletes packet rules, upgrades a package or restarts a container."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from hosting.hosts import NEEDS, make_hosts
+from ordinary_servers import build_package
+
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.integration,
+    pytest.mark.timeout(600),
+    pytest.mark.needs(*NEEDS, "dpkg-deb", "nft", "iptables-save", "ocf:heartbeat:IPaddr2"),
+]
+UNITS = "/etc/systemd/system"
+SERVER = "/usr/bin/python3 -m http.server -d /srv"
+PROJECT = "--label com.docker.compose.project=mall --label com.docker.compose.service={0} --name mall-{0}"
+# It stands in for Compose: `up` starts the project's containers, and `stop` forgets the worker.
+COMPOSE = """#!/bin/sh
+case $1 in up) podman start mall-web mall-worker ;; stop) podman stop mall-web ;; esac
+"""
+
+
+@pytest.fixture(scope="module")
+def hosts():
+    with make_hosts() as made:
+        made.sh("n1", "crm configure property spare-check-interval=15s")
+        made.image("n1", "localhost/mall:1")
+        made.sh("n1", "podman save -q -o $VIGIL_LAB_SHARED/mall.tar localhost/mall:1")
+        made.sh("n2", "podman load -q -i $VIGIL_LAB_SHARED/mall.tar")
+        yield made
+
+
+def ip(hosts, number):
+    return f"{hosts.lab.service_address.rpartition('.')[0]}.{number}"
+
+
+def unit(hosts, name, *lines):
+    text = "\n".join(("[Service]", *lines))
+    hosts.everywhere(f"cat > {UNITS}/{name}.service <<'END'\n{text}\nEND\nsystemctl daemon-reload")
+
+
+def findings(hosts, code, word=""):
+    found = json.loads(hosts.sh("n1", "crm status --json", None))["findings"]
+    return [each for each in found if each["code"] == code and word in json.dumps(each)]
+
+
+def failures(hosts, name):
+    return hosts.sh("n1", f"cibadmin -Q | grep -o 'fail-count-{name}[^\"]*' || true")
+
+
+def page(hosts, node, url):
+    return hosts.sh(node, f"curl -sf --noproxy '*' -m 2 {url}", None)
+
+
+def has(hosts, node, address):
+    return bool(hosts.sh(node, f"ip -o address show to {address}"))
+
+
+def running(hosts, node):
+    return sorted(hosts.sh(node, "podman ps --filter name=mall- --format '{{.Names}}'").split())
+
+
+@pytest.mark.parametrize(
+    ("name", "number", "agent"),
+    [
+        ("own", 160, "ocf:vigil:IPaddr params ip={ip}"),
+        ("theirs", 161, "ocf:heartbeat:IPaddr2 params ip={ip} cidr_netmask=24"),
+        ("list", 162, 'ocf:vigil:Addresses params nic=eth0 addresses="10.99.0.1/32 {ip}/24"'),
+    ],
+)
+def test_a_removed_address_returns_in_place_but_not_where_the_cluster_leaves_it_alone(hosts, name, number, agent):
+    address = ip(hosts, number)
+    hosts.configure(f"primitive {name} {agent.format(ip=address)} op monitor interval=1h timeout=60s\n")
+    hosts.wait_idle("n1")
+    home = hosts.place(name)
+    for _ in range(3):
+        hosts.sh(home, f"ip address flush to {address}")
+        hosts.wait(lambda: has(hosts, home, address), "the address does not return")
+    hosts.wait(lambda: findings(hosts, "condition-unmet", f"{name} on {home}: another program"), "no finding")
+    assert not failures(hosts, name)
+
+    hosts.sh("n1", f"crm --wait resource unmanage {name}")
+    hosts.sh(home, f"ip address flush to {address}")
+    hosts.wait(lambda: failures(hosts, name), "the monitor has not failed")
+    assert not has(hosts, home, address)
+    hosts.sh("n1", f"crm --wait resource manage {name}; crm --wait resource stop {name}; crm configure delete {name}")
+    assert not has(hosts, home, address)
+
+
+def test_a_spare_with_a_closed_port_is_told_at_the_set_up_and_in_the_rounds(hosts):
+    unit(hosts, "kiosk", f"ExecStart={SERVER} 8181")
+    wall = "nft 'add table inet wall; add chain inet wall in {{ type filter hook input priority 5; }}; add rule inet wall in iif != lo {}'"
+    hosts.sh("n2", wall.format("tcp dport 8181 drop"))
+    hosts.sh("n1", "systemctl start kiosk")
+    hosts.wait(lambda: page(hosts, "n1", "localhost:8181"), "no page")
+    said = hosts.sh("n1", f"crm protect kiosk --ip {ip(hosts, 163)}")
+    assert "The firewall of n2 drops TCP port 8181" in said and "ufw allow 8181/tcp" in said
+    hosts.wait(lambda: findings(hosts, "spare-unable", "n2 cannot take over kiosk-ip"), "no finding")
+
+    # Now both nodes open the port only for the service's address.
+    hosts.sh("n2", "nft delete table inet wall")
+    hosts.everywhere(wall.format(f"ip daddr != {ip(hosts, 163)} tcp dport 8181 reject"))
+    hosts.wait(lambda: not findings(hosts, "spare-unable", "8181"), "the finding stays")
+    assert "The firewall" not in hosts.sh("n1", "crm protect kiosk")
+    hosts.everywhere("nft delete table inet wall")
+    hosts.sh("n1", "crm --wait resource stop kiosk")
+
+
+def test_a_package_that_stops_its_unit_is_awaited_and_one_that_does_not_is_reported(hosts):
+    first, second, third = (build_package(hosts.shared, "teller", each, stops=each == 2) for each in (1, 2, 3))
+    hosts.everywhere(f"rm -f /usr/sbin/policy-rc.d /run/go; dpkg -i {first}; systemctl daemon-reload")
+    hosts.sh("n1", "systemctl start teller")
+    url = f"http://{ip(hosts, 164)}:8182/"
+    hosts.wait(lambda: page(hosts, "n1", "localhost:8182"), "no page")
+    hosts.sh("n1", f"crm protect teller --ip {ip(hosts, 164)} --check http://localhost:8182/")
+
+    hosts.sh("n1", f"systemd-run --unit=upgrade dpkg -i {second}")
+    hosts.wait(lambda: findings(hosts, "condition-unmet", "the package teller is being installed"), "no finding")
+    assert hosts.sh("n1", "systemctl is-active teller", None) == "inactive"
+    hosts.sh("n1", "touch /run/go")
+    hosts.wait(lambda: page(hosts, "n2", url) == "2", "the new version does not serve")
+    hosts.wait(lambda: not findings(hosts, "condition-unmet", "teller is being"), "the finding stays")
+
+    hosts.sh("n1", f"dpkg -i {third}")
+    hosts.wait(lambda: findings(hosts, "program-replaced", "systemctl restart teller.service"), "no finding")
+    hosts.sh("n1", "systemctl restart teller")
+    hosts.wait(lambda: not findings(hosts, "program-replaced", "teller"), "the finding stays")
+    assert not failures(hosts, "teller")
+
+    hosts.sh("n1", "systemctl kill -s KILL teller")  # dpkg has only just worked, but not on this package.
+    hosts.wait(lambda: failures(hosts, "teller"), "the crash is no failure")
+    hosts.sh("n1", "crm --wait resource stop teller")
+
+
+def test_the_containers_of_a_project_are_watched_and_never_run_twice(hosts):
+    hosts.everywhere(f"mkdir -p /srv/Mall/uploads; cat > /usr/local/bin/podman-compose <<'END'\n{COMPOSE}END\n")
+    create = "podman create --replace -t {} localhost/mall:1"
+    hosts.everywhere(
+        f"chmod +x /usr/local/bin/podman-compose; {create.format(PROJECT.format('worker') + ' --restart=always')}; "
+        + create.format(PROJECT.format("web") + " -p 8183:80 -v /srv/Mall/uploads:/data")
+    )
+    compose = "/usr/local/bin/podman-compose"
+    lines = ("Type=oneshot", "RemainAfterExit=yes", "KillMode=none", "WorkingDirectory=/srv/Mall")
+    unit(hosts, "mall", *lines, f"ExecStart={compose} up -d", f"ExecStop={compose} stop")
+    hosts.sh("n1", "systemctl start mall; echo 1 > /srv/Mall/uploads/order")
+    protect, url = f"crm protect mall --ip {ip(hosts, 165)}", f"http://{ip(hosts, 165)}:8183/"
+    hosts.sh("n2", "systemctl enable podman-restart")
+    assert "n2: podman starts mall-worker at boot" in hosts.sh("n1", protect, 1)
+    hosts.sh("n2", "systemctl disable podman-restart")
+    said = hosts.sh("n1", protect)
+    assert "mall.service is watched through mall-web, mall-worker" in said and "--folder /srv/Mall/uploads" in said
+
+    hosts.sh("n1", "podman kill mall-web")
+    hosts.wait(lambda: running(hosts, "n1") == ["mall-web", "mall-worker"], "the container does not return")
+    hosts.wait(lambda: page(hosts, "n2", url), "no page")
+    hosts.sh("n1", "nft flush ruleset")
+    hosts.wait(lambda: page(hosts, "n2", url), "the rules do not return")
+    assert not failures(hosts, "mall")
+
+    hosts.sh("n1", "crm --force --wait resource move mall n2")
+    assert (running(hosts, "n1"), running(hosts, "n2")) == ([], ["mall-web", "mall-worker"])
+    hosts.sh("n1", "podman start mall-worker; crm --wait resource refresh mall")
+    hosts.wait(lambda: not running(hosts, "n1"), "the second copy runs on")
+    hosts.sh("n1", "crm --wait resource stop mall")
+    assert not running(hosts, "n2")
+
+
+def test_a_container_takes_a_check(hosts):
+    url = f"http://{ip(hosts, 166)}:8184/"
+    protect = f"crm protect --container booth --image localhost/mall:1 --ip {ip(hosts, 166)} --publish 8184:80"
+    assert f"gets an answer from {url}" in hosts.sh("n1", f"{protect} --check {url}")
+    assert "unchanged" in hosts.sh("n1", protect)
+    assert "fails the check" in hosts.sh("n1", f"{protect} --check {url}absent", 1)
+    home = hosts.place("booth-container")
+    before = hosts.sh(home, "podman inspect -f '{{.Id}}' booth; podman exec booth busybox rm /www/index.html")
+    hosts.wait(lambda: hosts.sh(home, "podman ps -q --no-trunc -f name=booth") not in ("", before), "no restart")
+    hosts.wait_idle("n1")
+    hosts.sh("n1", "crm --force unprotect booth")
+    assert "booth" not in hosts.sh("n1", "crm configure show")
