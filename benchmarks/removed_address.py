@@ -3,7 +3,7 @@
 
 Usage: python benchmarks/removed_address.py [--runs 9] [--load 0]
 
-A lab's node has one address of each. They are removed in turn, and the kernel's events tell the time until each is back.
+A lab's node has one address of each. They are removed in turn. The kernel's events tell when each is back.
 Vigil's monitor has the interval of a minute. This needs root.
 """
 

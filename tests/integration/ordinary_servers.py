@@ -76,6 +76,7 @@ def download(folder: Path, packages: str) -> None:
 
 def equip(lab, node: str, kind: Kind) -> None:
     download(lab.lab.shared, kind.packages)
+    sh(lab, node, "rm -f /var/lib/man-db/auto-update")  # The index of the manuals would take minutes.
     sh(lab, node, f"NEEDRESTART_SUSPEND=1 {apt(lab.lab.shared, kind.packages)} --no-download; systemctl daemon-reload")
     sh(lab, node, f"rm -f /usr/sbin/policy-rc.d\n{kind.set_up.format(address=lab.lab.address(node))}")
 

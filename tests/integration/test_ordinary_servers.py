@@ -23,7 +23,7 @@ from crm.lab.layout import SUBNET, Lab
 pytestmark = [
     pytest.mark.extended,
     pytest.mark.integration,
-    pytest.mark.timeout(1200),
+    pytest.mark.timeout(2400),
     pytest.mark.needs("root", "namespaces", "systemd", "podman", "busybox", "sshd", "rsync", "nginx", "apt-get"),
     pytest.mark.needs("/usr/lib/postgresql"),
 ]
@@ -36,12 +36,12 @@ LIMIT_S = 180
 
 
 def typed(lab, node, line):
-    """Type a command. If it prints commands for the firewalls, type these on both servers, and repeat it if it has failed."""
+    """Type a command, and on both servers the lines that it prints for firewalls. Then repeat it if it has failed."""
     for _ in range(3):
         ended = cluster.run(
             lab.lab, node, ["bash", "-ec", f"exec 2>&1; {line}"], input="", text=True, capture_output=True
         )
-        sys.stdout.write(f"{node}# {line}\n{ended.stdout}")
+        sys.stdout.write(f"{time.strftime('%X')} {node}# {line}\n{ended.stdout}")
         lines = {each: printed_commands(ended.stdout, kind) for each, kind in KINDS.items()}
         for each, own in lines.items():
             sh(lab, each, "\n".join(own))

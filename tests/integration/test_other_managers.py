@@ -147,6 +147,7 @@ def test_the_containers_of_a_project_are_watched_and_never_run_twice(hosts):
     unit(hosts, "mall", *lines, f"ExecStart={compose} up -d", f"ExecStop={compose} stop")
     hosts.sh("n1", "systemctl start mall; echo 1 > /srv/Mall/uploads/order")
     protect, url = f"crm protect mall --ip {ip(hosts, 165)}", f"http://{ip(hosts, 165)}:8183/"
+    hosts.sh("n1", "systemctl disable podman-restart")
     hosts.sh("n2", "systemctl enable podman-restart")
     assert "n2: podman starts mall-worker at boot" in hosts.sh("n1", protect, 1)
     hosts.sh("n2", "systemctl disable podman-restart")

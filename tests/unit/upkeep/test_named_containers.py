@@ -75,14 +75,11 @@ def test_the_containers_of_rootless_podman_are_not_those_of_root():
     assert named("/usr/bin/podman start web", User="shop") == []
 
 
+WORDS = "docker podman compose up start run cd -f -p --name= pod ; && ' \" $X \\ # \0 a"
+
+
 @seed(1)
-@given(
-    st.lists(
-        st.sampled_from(
-            [*"docker podman compose up start run cd -f -p --name= pod ; && ' \" $X \\ # \0".split(" "), "a"]
-        )
-    )
-)
+@given(st.lists(st.sampled_from(WORDS.split(" "))))
 def test_no_line_names_more_than_plain_words(words):
     for each in named(" ".join(["/bin/sh", *words])):
         assert (each.name + each.pod + each.project + each.unit)[0].isalnum() or each.project
