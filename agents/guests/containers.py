@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.conditions.obstacle import Cause, Obstacle, Unmet
-from agents.guests import run_line, storage
+from agents.guests import forwarding, run_line, storage
 from agents.guests.facts import LOCAL, Copy, Fitness, Order
 from agents.guests.programs import TooSlow, Wrecked, call, described
 from agents.sdk.errors import AgentFailure
@@ -69,6 +69,7 @@ def check(order: Order) -> Fitness:
     held = {port for _, port in run_line.tcp_ports(own) if copy.running}
     ports = [port for host, port in run_line.tcp_ports(options) if port not in held and _is_in_use(host, port)]
     found += [Obstacle(Unmet.PORT_TAKEN, f"another program has the port {port}", item=str(port)) for port in ports]
+    found += forwarding.closed_ports(options)
     declared = {*(image.get("Config", {}).get("Volumes") or ()), *(inside for _, inside, _ in mounts)}
     for inside in sorted({*map(Path, declared)} - {Path(inside) for source, inside, _ in mounts if source}):
         cause = f"each start would lose the data in {inside}"

@@ -18,7 +18,7 @@ class Kind:
     packages: str
     set_up: str
     firewall: str
-    """The beginning of the commands that open a port."""
+    """A pattern for the beginning of the commands that open a port."""
     chores: dict[str, str]
 
 
@@ -32,7 +32,7 @@ UBUNTU = Kind(
     sed -i 's|^IPT_SYSCTL=.*|IPT_SYSCTL=|; s|^IPT_MODULES=.*|IPT_MODULES=|' /etc/default/ufw
     ufw logging off; ufw --force enable
     """,
-    "ufw allow",
+    "ufw (?:route )?allow",
     {
         "networkd-reload": "echo Domains=d$RANDOM.example >> /etc/systemd/network/10-lan.network; networkctl reload",
         "networkd-reconfigure": "networkctl reconfigure eth0",

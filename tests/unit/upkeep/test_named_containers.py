@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from agents.engines.asking import Container
 from agents.engines.naming import Named, of_unit
+from agents.guests import forwarding
 from agents.upkeep.containers import REPLACE_S, RESTART_S, Watch
 from agents.upkeep.rules import marks_of
 
@@ -130,3 +131,27 @@ def test_only_a_health_check_that_has_once_passed_counts():
 def test_the_rules_of_another_container_do_not_count():
     listing = "table inet netavark {\n dnat to 10.88.0.21:80\n}\n*nat\n-A X -s 10.88.0.0/16\n*filter\n-d 110.88.0.2\n"
     assert marks_of(listing, ["10.88.0.2/16"]) == {("*nat", "10.88.0.0/16")}
+
+
+UFW = """-P FORWARD DROP
+-A FORWARD -j ufw-before-forward
+-A ufw-before-forward -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+-A ufw-before-forward -p icmp -m icmp --icmp-type 8 -j ACCEPT
+-A ufw-user-input -p tcp -m tcp --dport 80 -j ACCEPT
+"""
+
+
+@pytest.mark.parametrize(
+    ("rules", "published", "closed"),
+    [
+        (UFW, "8090:80", True),
+        (UFW, "127.0.0.1:8090:80", False),
+        (UFW.replace("DROP", "ACCEPT"), "8090:80", False),
+        (UFW + "-A ufw-user-forward -p tcp -m tcp --dport 8090 -j ACCEPT", "192.0.2.1:8090:80/tcp", True),
+        (UFW + "-A ufw-user-forward -p tcp -m multiport --dports 22,70:90 -j ACCEPT", "8090:80", False),
+        (UFW + "-A ufw-user-forward -o podman0 -j ACCEPT", "8090:80", False),
+    ],
+)
+def test_ufw_must_route_the_port_inside_of_a_container(rules, published, closed):
+    commands = [each.command for each in forwarding.judge(rules, [("publish", published)])]
+    assert commands == ["ufw route allow proto tcp to 10.88.0.0/16 port 80"] * closed
