@@ -10,6 +10,8 @@ from pathlib import Path
 
 from data_faults.services import sh
 
+NEEDRESTART = Path(__file__).resolve().parents[2] / "install/system/needrestart.conf"
+
 
 @dataclass(frozen=True)
 class Kind:
@@ -78,6 +80,8 @@ def equip(lab, node: str, kind: Kind) -> None:
     download(lab.lab.shared, kind.packages)
     sh(lab, node, "rm -f /var/lib/man-db/auto-update")  # The index of the manuals would take minutes.
     sh(lab, node, f"NEEDRESTART_SUSPEND=1 {apt(lab.lab.shared, kind.packages)} --no-download; systemctl daemon-reload")
+    # Vigil's package has this file. Without it, needrestart restarts vigild after an upgrade of a database.
+    sh(lab, node, f"install -D -m 644 {NEEDRESTART} /etc/needrestart/conf.d/vigil.conf")
     sh(lab, node, f"rm -f /usr/sbin/policy-rc.d\n{kind.set_up.format(address=lab.lab.address(node))}")
 
 

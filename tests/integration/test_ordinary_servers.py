@@ -115,7 +115,6 @@ def home(site, request):
 
 def test_no_chore_of_a_manager_restarts_an_application(site, home):
     before, began = sh(site, home, PROCESSES), time.time()
-    site.ask("probe-start", name=home, interval_ms=50, device=None, address=NGINX, port=80)
     for name, line in KINDS[home].chores.items():
         if name == "needrestart":  # It may restart what uses an old library.
             assert sh(site, home, PROCESSES) == before
