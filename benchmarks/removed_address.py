@@ -60,7 +60,7 @@ def main() -> None:
     busy.add_option(parser)
     options = parser.parse_args()
     labs.own_home()
-    lab, _ = cluster.plan("removed", systemd=True, timers=Timers(deadtime_ms=6000))
+    lab, _ = cluster.plan("removed", systemd=True, timers=Timers(deadtime_ms=3000))
     cluster.up(lab)
     try:
         cluster.wait_for(lambda: cluster.online(lab) == set(lab.nodes), 90, "the cluster has not formed")
