@@ -22,5 +22,6 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `kept`, `restoring`, `kept_step` | list, discard and restore the kept files, for `crm files` |
 | `agent` | the parameters and the OCF actions |
 | `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |
+| `machine`, `evidence` | the keeper's threads, and the reasons in its log |
 | `survey` | what `crm protect` asks a node |
 """

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from agents import measurement
 from agents.folders import words
 from agents.folders.ledger import Ledger
-from agents.folders.rules import Report
+from agents.folders.rules import Notes, Report
 from agents.folders.scope import Scope
 from agents.replicated import facts, record, rules
 from agents.replicated.cluster import Cluster, View
@@ -83,6 +83,9 @@ class Members(Cluster):
         """Tell the others what this node knows, although its instance is stopped."""
         with closing(Ledger(self.home / "ledger")) as ledger:
             notes = ledger.notes()
+        self.tell_rest(notes)
+
+    def tell_rest(self, notes: Notes) -> None:
         self.tell(
             self.sight(notes.record),
             Report(position=notes.position, crashed=notes.leading, end=notes.end if notes.led else None),

@@ -133,9 +133,7 @@ class Copy:
         if self.notes._replace(**values) == self.notes == self._saved:  # Another thread may wait for a frozen disk.
             return
         with self._noting, suppress(OSError):
-            before, self.notes = self.notes, self.notes._replace(**values)
-            if (tuple(before.position), before.leading) != (tuple(self.notes.position), self.notes.leading):
-                self.notes = self.notes._replace(changed_s=values.get("changed_s", time.time()))
+            self.notes = rules.noted(self.notes, values, time.time())
             if self.notes != self._saved:
                 self.ledger.save(self.notes)
                 self._saved = self.notes
@@ -143,9 +141,7 @@ class Copy:
     def lead(self, version: tuple[int, int]) -> None:
         """Begin a term under a record with this version."""
         with self.lock:
-            own = self.health is Health.EDITED and self.notes.led
-            trusted = (own or self.health in (Health.SOUND, Health.CRASHED)) and version[0] == self.notes.era
-            self._begin_term(version, self.notes.history if trusted else {})
+            self._begin_term(version, rules.inherited(self.notes, self.health, version))
             self.evidence = Evidence(Health.SOUND)
             self._compared = max(self._compared, time.monotonic() - max(0, self.compare_s - START_S))
             self._feed.news.set()
@@ -225,18 +221,8 @@ class Copy:
             if not self._closed.is_set():
                 self._feed.news.wait(LOOK_S)
 
-    def _begin_term(self, version: Iterable[int], history: Mapping[str, int]) -> None:
-        position = [*version, self.notes.position[2] + 1, 0]
-        self.note(
-            scope=self.scope.digest,
-            position=position,
-            history=history,
-            leading=True,
-            following=False,
-            led=True,
-            end=None,
-            terms={},
-        )
+    def _begin_term(self, version: Sequence[int], history: Mapping[str, int]) -> None:
+        self.note(**rules.new_term(self.notes, self.scope.digest, version, history))
         self.deleted, self._front = {}, ()
         self.term = secrets.token_hex(6)
 

@@ -9,32 +9,26 @@ from __future__ import annotations
 import json
 import math
 import os
-import socket
 import threading
-import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from agents.folders import lacks, rules, shelves, store_watch, tree, words
+from agents.folders import evidence, lacks, rules, shelves, tree, words
 from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
-from agents.folders.copy import Copy
-from agents.folders.jumps import Jumps
-from agents.folders.link import Certificates
+from agents.folders.machine import Machine
 from agents.folders.peers import Giver, Peer, Taker
 from agents.folders.rules import Evidence, Health, Kind, Report
-from agents.folders.service import Service
 from agents.folders.source import OPEN_S, Source
 from agents.folders.spare import InUse, Spare
-from agents.folders.witnesses import Witnesses
 from agents.folders.words import Condition, Loss, Overruled
 from agents.measurement import Measurement
-from agents.readable import readable
 from agents.replicated import verdict
-from agents.replicated.cluster import NoQuorum, NotNow
-from agents.replicated.keeping import BUSY_S, CALM_S, listen
+from agents.replicated.clock import Clock
+from agents.replicated.cluster import NotNow
+from agents.replicated.loop import BUSY_S, CALM_S, Loop, listen
 from agents.replicated.record import TAKE_OVER, Record
 from agents.replicated.rules import NEVER, PRIMARY_SCORE, RESERVE_SCORE
 from agents.replicated.verdict import Verdict
@@ -48,21 +42,17 @@ PATIENCE_S: Final = 10.0
 """Time for which a demotion waits for a spare that does not get on, and a promotion for its entitlement."""
 FLOW_S: Final = 1.5
 """A spare stays with a source that the cluster has lost, while their last round is younger than this."""
-SHELVES_S: Final = 2.0
 HANDOVER_S: Final = 30.0
 """For so long after its source was last seen, a spare asks no stopped node. That would delay a move or a failover."""
 
 
-class Keeper:
-    def __init__(self, given: Folders) -> None:
-        self._given, self._me, self._members = given, given.node, Members(given)
-        self._service = Service(given)
-        units = given.units.split()
-        self._copy = Copy(given.scope, self._members.home, given.compare_every, self._service.changed, units)
-        self._witnesses = Witnesses(partial(self._members.examine, given.scope, units))
+class Keeper(Loop):
+    def __init__(self, given: Folders, members: Members, machine: Machine, clock: Clock) -> None:
+        super().__init__(clock, machine.log)
+        self._given, self._me, self._members = given, given.node, members
+        self._machine, self._copy = machine, machine.copy
         self._served_s = 0.0
         """When a running source was last seen."""
-        self._certificates = Certificates(self._members.key_file, self._me)
         self._source: Source | None = None
         self._spare: Spare | None = None
         self._giver: Giver | None = None
@@ -72,53 +62,62 @@ class Keeper:
         self._complete_at: float | None = None
         self._end: int | None = None
         """The last tick of the service, after a demotion."""
-        self._deposed, self._deaf, self._aside, self._stopped = "", "", "", False
-        self._bell = os.eventfd(0)
+        self._deposed, self._deaf, self._stopped = "", "", False
+        self._await_check(clock.steady_s() + FIRST_CHECK_S)
 
     @property
     def _promoted(self) -> bool:
         return self._given.file("promoted").exists()
 
-    def run(self, requests: socket.socket) -> None:
-        threading.Thread(target=self._tend_shelves, daemon=True).start()
-        threading.Thread(target=self._watch_stores, daemon=True).start()
-        self._await_check(time.monotonic() + FIRST_CHECK_S)
-        while True:
-            with suppress(NotNow):
-                self._round()
-            self._service.tend(promoted=self._promoted)
-            self._leave_news()
-            self._write_verdict()
-            ready = readable([requests.fileno(), self._bell], CALM_S)
-            if self._bell in ready:
-                os.eventfd_read(self._bell)
-            if requests.fileno() in ready:
-                with suppress(ConnectionError), requests.accept()[0] as agent:
-                    if request := agent.recv(256).decode():
-                        agent.sendall(f"{self._serve(*request.split())}\n".encode(errors="replace"))
+    def round(self) -> None:
+        self._try_round()
+        self._machine.service.tend(promoted=self._promoted)
+        self._leave_news()
+        self._write_verdict()
 
-    def _serve(self, action: str, until: str) -> str:
-        self._write_verdict(float(until) - time.monotonic())
+    def _pause(self, requests: int) -> set[int]:
+        return self._wait(requests)
+
+    def _wait(self, *descriptors: int) -> set[int]:
+        ready = self._clock.wait([*descriptors, self._machine.bell], CALM_S)
+        if self._machine.bell in ready:
+            os.eventfd_read(self._machine.bell)
+        return ready
+
+    def serve(self, action: str, deadline: str) -> str:
+        self._log(f"is asked to {action}")
+        self._write_verdict(float(deadline) - self._clock.steady_s())
         try:
-            {"promote": self._promote, "demote": self._demote, "stop": self._stop}[action](float(until))
+            {"promote": self._promote, "demote": self._demote, "stop": self._stop}[action](float(deadline))
         except (AgentFailure, OSError) as error:
+            self._log(f"cannot {action}: {error}")
             return str(error)
         finally:
-            with suppress(NotNow):
-                self._round()
+            self._try_round()
             self._write_verdict()
         return ""
 
     # --- roles --------------------------------------------------------------------------------------------------------
 
-    def _round(self) -> None:
+    def _try_round(self) -> None:
+        try:
+            trouble = self._round()
+        except NotNow as error:
+            trouble = str(error)
+        self._decide("trouble", trouble, lambda: trouble and f"has to wait: {trouble}")
+
+    def _round(self) -> str:
+        """Return why the copy could not get its role; "" if it has it. Raise NotNow if the cluster does not answer."""
         if self._stopped:
-            return
-        sight = self._look()
-        with suppress(NotNow):
+            return ""
+        sight, trouble = self._look(), ""
+        try:
             if self._copy.health is not Health.CHECKING:
                 sight = self._act(sight)
+        except NotNow as error:
+            trouble = str(error)
         self._publish(sight)
+        return trouble
 
     def _look(self) -> Sight:
         copy = self._copy
@@ -144,7 +143,7 @@ class Keeper:
             health = Health.INCOMPLETE
         sending = self._source is not None
         if sending or (sight.record and sight.reports.get(sight.record.primary, Report()).sending and not is_last):
-            self._served_s = time.time()
+            self._served_s = self._clock.epoch_s()
         final = not (copy.placing or (sight.record and sight.reports.get(sight.record.primary, Report()).sending))
         own = rules.report(copy.notes, copy.evidence if health is copy.health else Evidence(health))
         own = own._replace(
@@ -157,8 +156,13 @@ class Keeper:
         """Return the reports for the choice of a primary. They include the copies whose instance is stopped."""
         own = sight.reports[self._me]
         reports = {**sight.reports, self._me: own._replace(served_s=max(own.served_s, self._served_s))}
-        calm = self._promoted or sight.chosen or not sight.record or 0 <= time.time() - self._served_s < HANDOVER_S
-        return reports | self._witnesses.heard({} if calm else reports)
+        calm = (
+            self._promoted
+            or sight.chosen
+            or not sight.record
+            or 0 <= self._clock.epoch_s() - self._served_s < HANDOVER_S
+        )
+        return reports | self._machine.witnesses.heard({} if calm else reports)
 
     def _act(self, sight: Sight) -> Sight:
         record, copy = sight.record, self._copy
@@ -183,18 +187,12 @@ class Keeper:
         others = [node for node in sight.view.nodes if node != self._me]
         if self._source is None:
             try:
-                ring = partial(os.eventfd_write, self._bell, 1)
-                self._source, self._deaf = Source(self._copy, self._listen(), self._certificates, others, ring), ""
+                self._source, self._deaf = self._machine.source(others), ""
             except OSError as error:
                 self._deaf = f"cannot listen on TCP port {self._given.port}: {os.strerror(error.errno or 0)}"
                 return
         self._source.members, self._source.final = others, self._end is not None
         self._source.max_lag_s = self._given.max_lag
-
-    def _listen(self) -> socket.socket:
-        if socket.has_dualstack_ipv6():
-            return socket.create_server(("", self._given.port), family=socket.AF_INET6, dualstack_ipv6=True)
-        return socket.create_server(("", self._given.port))
 
     def _store_standbys(self, sight: Sight, record: Record) -> bool:
         digest, spares = self._copy.scope.digest, self._source.progress() if self._source else {}
@@ -205,10 +203,13 @@ class Keeper:
         if new == sight.agreed == sight.view.stored and not sight.view.doubtful:
             return False
         self._store(new._replace(serial=record.serial + 1), sight)
+        self._log(
+            f"has stored the spares {', '.join(fit) or '(none)'}: {evidence.of_spares(spares, running, self._end)}"
+        )
         return True
 
     def _store(self, record: Record, sight: Sight) -> None:
-        self._members.store(record, sight.view)
+        self._members.succeed(sight.record, record, sight.view)
         self._copy.note(record=record.text())
 
     def _resign(self) -> None:
@@ -224,13 +225,13 @@ class Keeper:
             self._spare = None
         if sight and node and sight.reports.get(node, Report()).sending:
             addresses = self._addresses(node)
-            self._spare = self._spare or Spare(self._copy, node, addresses, self._certificates, self._service.user)
+            self._spare = self._spare or self._machine.spare(node, addresses)
             self._spare.use(addresses)
             self._spare.entitled = sight.record is not None and self._me in sight.record.entitled
             # After a new connection, the source no longer knows since when a file is lacking.
             if self._complete_at is None or not self._spare.lacking:
                 self._complete_at = self._spare.complete_at or self._complete_at
-            self._lag_s = self._complete_at and time.monotonic() - self._complete_at + CALM_S
+            self._lag_s = self._complete_at and self._clock.steady_s() - self._complete_at + CALM_S
 
     def _addresses(self, node: str) -> tuple[tuple[str, int], ...]:
         return tuple((host, self._given.port) for host in self._members.hosts_of(node))
@@ -246,24 +247,20 @@ class Keeper:
     def _give(self, members: Sequence[str]) -> None:
         if members and self._giver is None:
             with suppress(OSError):  # `crm files` may have the port. The next round tries again.
-                self._giver = Giver(self._copy, self._listen(), self._certificates, members)
+                self._giver = self._machine.giver(members)
         elif self._giver and not members:
             self._giver.close()
             self._giver = None
 
     def _take(self, peers: Sequence[Peer]) -> None:
-        flows = self._spare and self._spare.as_of and time.monotonic() - self._spare.as_of < FLOW_S
+        flows = self._spare and self._spare.as_of and self._clock.steady_s() - self._spare.as_of < FLOW_S
         if peers and not flows:
             self._follow("")
-            self._taker = self._taker or Taker(self._copy, self._certificates, self._service.user, self._log)
+            self._taker = self._taker or self._machine.taker(self._log)
             self._taker.peers = peers
         elif self._taker:
             self._taker.close()
             self._taker = None
-
-    def _log(self, text: str) -> None:
-        with suppress(OSError):
-            self._given.log(words.printable(f"{self._me} {text}"))
 
     def _loss(self, sight: Sight) -> Loss | None:
         """Return what this copy may lack if it replaces the primary now."""
@@ -273,11 +270,12 @@ class Keeper:
             return None
         # A keeper that has not seen the source knows only the limits of the record.
         span_s = self._lag_s or (self._given.max_lag + 2 * OPEN_S if self._me in sight.record.standbys else None)
-        return Loss(former, int(time.time()), math.ceil(span_s)) if span_s else None
+        return Loss(former, int(self._clock.epoch_s()), math.ceil(span_s)) if span_s else None
 
     def _take_over(self, sight: Sight) -> None:
         chosen, digest = self._me in sight.chosen, self._copy.scope.digest
-        record = rules.promoted(self._me, sight.record, digest, chosen=chosen, now_s=int(time.time()))
+        record = rules.promoted(self._me, sight.record, digest, chosen=chosen, now_s=int(self._clock.epoch_s()))
+        weighed = self._weighed(sight)
         self._store(record, sight)
         self._resign()
         self._copy.lead(record.version)
@@ -286,11 +284,8 @@ class Keeper:
             with suppress(OSError):  # A new keeper reads it there.
                 self._given.file("promoted").write_text(loss.value, encoding="utf-8")
         self._lag_s = self._complete_at = None
-        copies = (
-            f"{node} {each.health or 'stopped'} at {list(each.front or each.position)}"
-            for node, each in sight.reports.items()
-        )
-        self._log(f"serves, because {'it was chosen' if chosen else 'no present copy is newer'}: {', '.join(copies)}")
+        why = "it was chosen" if chosen else "no present copy is newer"
+        self._log(f"serves, because {why}: {evidence.of_copies(sight.record, weighed)}")
         for node in sight.chosen:
             self._members.forget(node, TAKE_OVER.format(self._given.instance))
 
@@ -310,49 +305,48 @@ class Keeper:
                 raise AgentFailure(f"{self._me} {words.MEANINGS[found]}")
             self._take_over(sight)
 
-        _keep_trying(attempt, deadline)
+        self._retry(attempt, deadline)
 
     def _await_files(self, deadline: float) -> None:
         """Wait for the last transfer, from the source or from other spares. The cluster has planned before it."""
-        patience = (began := time.monotonic()) + PATIENCE_S
-        while time.monotonic() < patience:
+        patience = (began := self._clock.steady_s()) + PATIENCE_S
+        while self._clock.steady_s() < patience:
             sight, taking = self._look(), False
             if not sight.chosen and rules.givers(self._me, sight.record, sight.reports):
                 self._follow("")
                 self._exchange(sight)
                 taking = bool(self._taker and self._taker.gets_on)
             unheard = not sight.chosen and rules.unheard(
-                self._me, sight.record, sight.reports, time.monotonic() - began
+                self._me, sight.record, sight.reports, self._clock.steady_s() - began
             )
             if not taking and not unheard and self._condition(sight) is Condition.ENTITLED:
                 return
             if taking or any(each.health == Health.CHECKING for each in self._weighed(sight).values()):
-                patience = min(time.monotonic() + PATIENCE_S, deadline - PATIENCE_S)
+                patience = min(self._clock.steady_s() + PATIENCE_S, deadline - PATIENCE_S)
             self._round()
-            time.sleep(BUSY_S)
+            self._clock.sleep(BUSY_S)
 
     def _demote(self, deadline: float) -> None:
         if self._promoted and not self._failure():
             self._await_check(deadline)
-            with suppress(NotNow):
-                self._round()
+            self._try_round()
             with suppress(OSError):  # A full disk is a good reason to move.
                 self._copy.settle_all()
             self._end = self._copy.journal.drain()
             self._copy.note(end=self._end)
             # A node that cannot store the record is cut off. To the others, that is a crash.
             with suppress(NotNow):
-                _keep_trying(partial(self._await_spares, self._end, deadline - PATIENCE_S), deadline - PATIENCE_S)
+                self._retry(partial(self._await_spares, self._end, deadline - PATIENCE_S), deadline - PATIENCE_S)
             with suppress(NotNow):
-                _keep_trying(self._store_end, deadline)
+                self._retry(self._store_end, deadline)
         self._given.file("promoted").unlink(missing_ok=True)
         self._deposed = ""
 
     def _await_spares(self, end: int, deadline: float) -> None:
-        began = time.monotonic()
+        began = self._clock.steady_s()
         # An old store has taken these out of the record. It can travel now.
         owed = [node for node, each in self._source.progress().items() if each.store_lag_s] if self._source else []
-        while self._source is not None and (now := time.monotonic()) < deadline:
+        while self._source is not None and (now := self._clock.steady_s()) < deadline:
             self._source.final, sight = True, self._look()
             named = (*sight.record.standbys, *owed) if sight.record and not sight.chosen else ()
             running = {node for node in self._source.members if sight.reports.get(node, Report()).health}
@@ -363,8 +357,7 @@ class Keeper:
                 for each in spares
             ) or (not named and now - began > PATIENCE_S):
                 return
-            if readable([self._bell], CALM_S):
-                os.eventfd_read(self._bell)
+            self._wait()
 
     def _store_end(self) -> None:
         sight = self._look()
@@ -378,8 +371,8 @@ class Keeper:
         self._resign()
 
     def _await_check(self, deadline: float) -> None:
-        while self._copy.health is Health.CHECKING and not self._copy.problem and time.monotonic() < deadline:
-            time.sleep(BUSY_S / 5)
+        while self._copy.health is Health.CHECKING and not self._copy.problem and self._clock.steady_s() < deadline:
+            self._clock.sleep(BUSY_S / 5)
 
     # --- what the cluster hears ---------------------------------------------------------------------------------------
 
@@ -402,20 +395,25 @@ class Keeper:
         if self._promoted and not self._failure():
             condition, score = Condition.ENTITLED, NEVER if sight.chosen - {self._me} else PRIMARY_SCORE
         elif spare and sight.reports.get(spare.source, Report()).sending:
-            condition, measured = _following(spare, condition), _measured(spare).text()
+            condition, measured = _following(spare, condition, self._clock), _measured(spare, self._clock).text()
             if condition is Condition.PARTIAL:
                 score = RESERVE_SCORE
+        self._decide(
+            "condition",
+            (condition, score, sight.record),
+            lambda: f"is {condition}, with the score {score}: {evidence.of_copies(sight.record, reports)}",
+        )
         stores = list(map(words.printable, self._copy.notes.stores))
         public = {
             words.CONDITION: condition,
             words.SCORE: score,
-            words.ASIDE: self._aside,
+            words.ASIDE: self._machine.aside,
             words.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",
             words.LACKING: lacks.listed(spare.lacking) if spare else "",
             words.TROUBLE: self._trouble() or _unfetched(self._taker),
             words.LOSS: self._given.file("promoted").read_text(encoding="utf-8") if self._promoted else "",
             words.STORES: json.dumps(stores) if stores else "",
-            words.RELOAD: self._service.failure,
+            words.RELOAD: self._machine.service.failure,
             words.DIFFERENCES: "" if condition is Condition.ENTITLED else _differences(self._me, sight.record, reports),
         }
         self._members.tell(sight, sight.reports[self._me], public, measured)
@@ -458,35 +456,14 @@ class Keeper:
             return f"does not send the files of {lacks.listed(source.links)}, because it has become a link"
         return self._spare.flaw if self._spare else self._deaf
 
-    def _watch_stores(self) -> None:
-        with self._copy.journal.feed() as feed:
-            watch = store_watch.StoreWatch(self._copy, feed)
-            while True:
-                with suppress(OSError):
-                    watch.look(time.monotonic())
-                time.sleep(store_watch.LOOK_S)
 
-    def _tend_shelves(self) -> None:
-        copy = self._copy
-        jumps = Jumps(copy.home / "clock", time.time(), time.monotonic())
-        while True:
-            with suppress(OSError):
-                found = shelves.Shelves(copy.scope, copy.home)
-                copy.rotations.review(found, time.monotonic(), repairing=bool(copy.edits))
-                self._aside = ", ".join(found.with_files_aside(copy.rotations.hides))
-                skipped_s = jumps.skipped_s(now_s := time.time(), time.monotonic())
-                for each in found.existing():
-                    shelves.tidy(each, now_s=now_s, skipped_s=skipped_s)
-            time.sleep(SHELVES_S)
-
-
-def _following(spare: Spare, condition: Condition) -> Condition:
+def _following(spare: Spare, condition: Condition, clock: Clock) -> Condition:
     """Return the condition of a spare beside a running source. `condition`: the one for a failover."""
     if isinstance(spare.error, InUse):
         return Condition.IN_USE
     if spare.is_full or spare.cannot_write:
         return Condition.FULL if spare.is_full else Condition.UNWRITABLE
-    follows = spare.as_of is not None and time.monotonic() - spare.as_of <= words.FOLLOWS_S
+    follows = spare.as_of is not None and clock.steady_s() - spare.as_of <= words.FOLLOWS_S
     if condition is Condition.BEHIND and follows and spare.lacks_store:
         return Condition.PARTIAL  # A planned move stays possible, because the store arrives when the service stops.
     if condition is not Condition.ENTITLED:
@@ -501,11 +478,11 @@ def _unfetched(taker: Taker | None) -> str:
     return f"cannot fetch the later files of {lacks.with_causes(errors)}" if errors else ""
 
 
-def _measured(spare: Spare) -> Measurement:
-    now, error = time.monotonic(), spare.error
+def _measured(spare: Spare, clock: Clock) -> Measurement:
+    now, error = clock.steady_s(), spare.error
     lag_s, flow_s = (None if each is None else math.ceil(now - each) for each in (spare.complete_at, spare.as_of))
     problem = words.printable(tree.cause_of(error)) if error else ""
-    return Measurement(int(time.time()), problem=problem, lag_s=lag_s, flow_s=flow_s)
+    return Measurement(int(clock.epoch_s()), problem=problem, lag_s=lag_s, flow_s=flow_s)
 
 
 def _differences(me: str, record: Record | None, reports: Mapping[str, Report]) -> str:
@@ -517,16 +494,6 @@ def _differences(me: str, record: Record | None, reports: Mapping[str, Report]) 
     return "; ".join(texts)
 
 
-def _keep_trying(attempt: Callable[[], None], deadline: float) -> None:
-    while True:
-        try:
-            return attempt()
-        except NotNow as error:
-            if isinstance(error, NoQuorum) or time.monotonic() > deadline:
-                raise
-            time.sleep(BUSY_S)
-
-
 def _end_all(failure: threading.ExceptHookArgs) -> None:
     """End the keeper if one of its threads fails. Otherwise the copy would look good while nobody tends it."""
     threading.__excepthook__(failure)
@@ -536,4 +503,6 @@ def _end_all(failure: threading.ExceptHookArgs) -> None:
 def main() -> None:
     threading.excepthook = _end_all
     given = Folders()
-    Keeper(given).run(listen(given))
+    members = Members(given)
+    requests = listen(given)
+    Keeper(given, members, Machine(given, members), Clock()).run(requests)

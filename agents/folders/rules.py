@@ -265,6 +265,26 @@ def extended(history: Mapping[str, int], term: str, tick: int) -> dict[str, int]
     return dict(list({**history, term: tick}.items())[-MAX_TERMS:])
 
 
+def noted(notes: Notes, values: Mapping[str, Any], now_s: float) -> Notes:
+    """Return notes with these values. A new position or role is dated, unless the values have a time."""
+    new = notes._replace(**values)
+    if (tuple(notes.position), notes.leading) == (tuple(new.position), new.leading):
+        return new
+    return new._replace(changed_s=values.get("changed_s", now_s))
+
+
+def inherited(notes: Notes, health: Health, version: Sequence[int]) -> Mapping[str, int]:
+    """Return the history with which a copy becomes the source under a record of this version."""
+    trusted = (health is Health.EDITED and notes.led) or health in (Health.SOUND, Health.CRASHED)
+    return notes.history if trusted and version[0] == notes.era else {}
+
+
+def new_term(notes: Notes, scope: str, version: Sequence[int], history: Mapping[str, int]) -> dict[str, Any]:
+    """Return the values of the notes that change when a term begins."""
+    begun = {"scope": scope, "position": [*version, notes.position[2] + 1, 0], "history": history}
+    return begun | {"leading": True, "following": False, "led": True, "end": None, "terms": {}}
+
+
 def with_term(notes: Notes, term: str, begun: Sequence[int]) -> dict[str, Sequence[int]]:
     """Return the `terms` of a spare that begins to follow this one."""
     kept = [each for each in notes.terms.items() if tuple(notes.position[:3]) <= tuple(each[1]) < tuple(begun)]

@@ -7,7 +7,6 @@ keeper may be killed at any moment. The server runs on, and the next monitor sta
 from __future__ import annotations
 
 import os
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -23,9 +22,11 @@ from agents.mariadb.session import Seen, Session, SqlError
 from agents.measurement import Measurement
 from agents.replicated import record as names
 from agents.replicated import rules
+from agents.replicated.clock import Clock
 from agents.replicated.cluster import Cluster, NotNow, Outpaced, Replaying, View
 from agents.replicated.election import Election
-from agents.replicated.keeping import NOT_YET_WRITABLE, SIGHT_S, UNREADABLE, Keeping, listen
+from agents.replicated.keeping import NOT_YET_WRITABLE, SIGHT_S, UNREADABLE, Keeping
+from agents.replicated.loop import listen
 from agents.replicated.record import MEANINGS, Condition
 from agents.replicated.rules import NEVER, Knowledge, Mode
 from agents.replicated.sight import Sight, checksum
@@ -41,8 +42,8 @@ EXPIRY_S: Final = 3600.0
 class Keeper(Keeping):
     _given: Parameters
 
-    def __init__(self, server: Server, cluster: Cluster) -> None:
-        super().__init__(server.given, cluster, server.folder)
+    def __init__(self, server: Server, cluster: Cluster, clock: Clock) -> None:
+        super().__init__(server.given, cluster, server.folder, clock, server.log)
         self._server = server
         self._folder = server.folder
         self._instance = Instance(server)
@@ -61,7 +62,7 @@ class Keeper(Keeping):
     # --- a round
 
     def round(self) -> None:
-        self._try_round(self._server.log)
+        self._try_round()
         if self._instance.failure:
             self._show()
         if self._refusal or not self._instance.is_starting:
@@ -87,7 +88,7 @@ class Keeper(Keeping):
         instance, seen, chosen = self._instance, self._instance.seen, self._is_chosen(view, known)
         if self._promotion.is_open:
             self._promotion.settle(view, known)
-            self._changed_s = time.monotonic()
+            self._changed_s = self._clock.steady_s()
             return
         self._refusal = self._objection(view, known, chosen)
         if self._refusal or instance.failure:
@@ -97,19 +98,19 @@ class Keeper(Keeping):
         if instance.is_promoted and seen and known.record:
             self._primary = self._primary or Primary(self._server, self._cluster, known.record, seen)
             if self._primary.work(view, known, seen):
-                self._changed_s = time.monotonic()
+                self._changed_s = self._clock.steady_s()
         elif not instance.is_promoted:
             self._follow(view, known, chosen)
-        if instance.seen and not view.maintenance and time.monotonic() > self._accounts_s + ACCOUNTS_S:
-            self._accounts_s = time.monotonic()
+        if instance.seen and not view.maintenance and self._clock.steady_s() > self._accounts_s + ACCOUNTS_S:
+            self._accounts_s = self._clock.steady_s()
             with suppress(SqlError):  # A backup may hold a lock.
                 self._server.keep_accounts()
             self._expire_logs(instance.seen)
         self._open_checks()
 
     def _expire_logs(self, seen: Seen) -> None:
-        if self._folder.life.retired and time.monotonic() > self._expiry_s:
-            self._expiry_s = time.monotonic() + EXPIRY_S
+        if self._folder.life.retired and self._clock.steady_s() > self._expiry_s:
+            self._expiry_s = self._clock.steady_s() + EXPIRY_S
             binlog.expire(self._server.session, self._folder, Path(seen.values["log_bin_basename"]))
 
     def _follow(self, view: View, known: Knowledge, chosen: bool) -> None:
@@ -122,7 +123,7 @@ class Keeper(Keeping):
         if seen and instance.copy.unreplayed and self._ballot(view, known):
             instance.standby.hurry(seen)
         if instance.is_starting or instance.copying.doing:
-            self._changed_s = time.monotonic()
+            self._changed_s = self._clock.steady_s()
 
     def _note_events(self, view: View, known: Knowledge) -> None:
         if known.record and known.record.primary != self._me and known.record.primary in view.reports:
@@ -174,10 +175,11 @@ class Keeper(Keeping):
         )
         problem, details = self._problem(), ""
         if problem and (self._awaited or condition is not Condition.ENTITLED):
-            details = Measurement(int(time.time() // SIGHT_S * SIGHT_S), problem=problem).text()
-        if time.monotonic() > self._sight[1] + SIGHT_S:
-            self._sight = self._see(problem).text(), time.monotonic()
+            details = Measurement(int(self._clock.epoch_s() // SIGHT_S * SIGHT_S), problem=problem).text()
+        if self._clock.steady_s() > self._sight[1] + SIGHT_S:
+            self._sight = self._see(problem).text(), self._clock.steady_s()
         self._notice(condition, known.record, view.present, self._lead.invitation, instance.copy.streaming)
+        self._explain(view, known, instance.copy, condition, score)
         self._show(known, condition)
         self._cluster.publish(view, report, condition, score, details, self._warnings(), self._sight[0])
         self._end_requests(view, known, promoted=instance.is_promoted)
@@ -263,13 +265,13 @@ class Keeper(Keeping):
                     self._promotion.settle(*self._look())
             return str(error)
         finally:
-            self._changed_s, self._sight = time.monotonic(), ("", 0.0)
+            self._changed_s, self._sight = self._clock.steady_s(), ("", 0.0)
             self._give_verdict()
         return ""
 
     def _promote(self, deadline: float) -> None:
         election = Election(self._me, self._cluster, self._folder, self._fetch)
-        self._keep_trying(deadline, lambda: self._try_promotion(election, deadline))
+        self._pursue(deadline, lambda: self._try_promotion(election, deadline))
 
     def _try_promotion(self, election: Election, deadline: float) -> None:
         view, known = self._look()
@@ -299,7 +301,7 @@ class Keeper(Keeping):
             self._own_ballot = election.ballot
             self._publish(view, known)
             votes = election.win(view, known.record, instance.copy)
-        mode, notes, now_s = Mode(self._given.replication), self._folder.notes, int(time.time())
+        mode, notes, now_s = Mode(self._given.replication), self._folder.notes, int(self._clock.epoch_s())
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
         if not steps:
             raise NotNow(f"it {MEANINGS[condition]}")
@@ -326,9 +328,9 @@ class Keeper(Keeping):
             with suppress(AgentFailure, OSError):
                 folder.note_life(folder.life._replace(events=events.read(server.session)[0]))
         if self._instance.is_promoted or self._instance.failure:
-            server.shut_down(min(CLOSE_S, (deadline - time.monotonic()) / 2))
+            server.shut_down(min(CLOSE_S, (deadline - self._clock.steady_s()) / 2))
             if folder.life.sealed is None:
-                server.stop((deadline - time.monotonic()) / 2)
+                server.stop((deadline - self._clock.steady_s()) / 2)
             self._instance.demoted()
         self.end_term()
         self._refusal = None
@@ -353,4 +355,4 @@ def main() -> None:
         server.account.make_folder(given.notes_dir)
         server.account.make_folder(given.log_path.parent, 0o750)
         given.log_path.touch(0o640)
-        Keeper(server, Cluster(given)).run(requests)
+        Keeper(server, Cluster(given), Clock()).run(requests)

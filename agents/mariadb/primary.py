@@ -194,8 +194,9 @@ class Primary:
         server = self._server
         for step in steps:
             match step:
-                case Store(record):
-                    self._store(record, view)
+                case Store(new):
+                    self._store(record, new, view)
+                    record = new
                     if not record.standbys and self._mode is not Mode.STRICT:
                         self._mark, self._should_wait = None, False
                         server.set(rpl_semi_sync_master_enabled=0)
@@ -209,9 +210,9 @@ class Primary:
             self._mark = None
         return record
 
-    def _store(self, record: Record, view: View) -> None:
+    def _store(self, last: Record, record: Record, view: View) -> None:
         folder = self._server.folder
-        self._cluster.store(record, view)
+        self._cluster.succeed(last, record, view)
         folder.note(rules.learn(folder.notes, [Report(record)])._replace(era=record.era))
         self._server.log(f"stored {record.text()}")
 

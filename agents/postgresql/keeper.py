@@ -12,7 +12,6 @@ In maintenance it only looks at a standby. It still leads a primary, because com
 from __future__ import annotations
 
 import os
-import time
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
@@ -29,10 +28,12 @@ from agents.postgresql.wire import Connection
 from agents.postgresql.writes import Writes
 from agents.replicated import record as names
 from agents.replicated import rules
+from agents.replicated.clock import Clock
 from agents.replicated.cluster import Cluster, NotNow, View
 from agents.replicated.election import ANSWER_S, Election
 from agents.replicated.facts import Hold
-from agents.replicated.keeping import BROKEN, NOT_YET_WRITABLE, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, Keeping, listen
+from agents.replicated.keeping import BROKEN, NOT_YET_WRITABLE, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, Keeping
+from agents.replicated.loop import listen
 from agents.replicated.record import COPY_ANEW, MEANINGS, Condition
 from agents.replicated.rules import NEVER, Duty, Knowledge, Mode
 from agents.replicated.sight import Sight
@@ -46,8 +47,8 @@ RESUME_S: Final = 5.0
 class Keeper(Keeping):
     _given: Parameters
 
-    def __init__(self, server: Server, cluster: Cluster) -> None:
-        super().__init__(server.given, cluster, server.folder)
+    def __init__(self, server: Server, cluster: Cluster, clock: Clock) -> None:
+        super().__init__(server.given, cluster, server.folder, clock, server.log)
         self._server = server
         self._instance = Instance(server)
         self._promotion = Promotion(server, cluster, self._instance)
@@ -66,7 +67,7 @@ class Keeper(Keeping):
     def round(self) -> None:
         if self._instance.is_writable:  # This comes first, because a node that is cut off may get no view.
             self._instance.cancellations.watch()
-        self._try_round(self._server.log)
+        self._try_round()
         if self._instance.failure:
             self._show()
         if self._refusal or not self._instance.is_starting:
@@ -92,7 +93,7 @@ class Keeper(Keeping):
         if self._promotion.is_open:
             self._promotion.settle(view, known)
             if not instance.is_writable:
-                self._changed_s = time.monotonic()
+                self._changed_s = self._clock.steady_s()
                 return
         if instance.is_writable and instance.copy.position and not instance.failure:
             self._writes.look(instance.copy.position.lsn)
@@ -108,11 +109,11 @@ class Keeper(Keeping):
             self._prepare_vote(view, known)
             self._resume(view, known)
         elif instance.copy.position is not None:
-            self._promoted, self._writable_s = True, time.monotonic()
+            self._promoted, self._writable_s = True, self._clock.steady_s()
             self._primary = self._primary or Primary(self._server, self._cluster, self._logical, instance.resumed)
             instance.cancellations.inspect()
             if self._primary.work(view, known, instance.copy.position):
-                self._changed_s = time.monotonic()
+                self._changed_s = self._clock.steady_s()
         if self._server.connection is not None:
             self._upkeep.work(
                 {each for own in self._cluster.all_addresses().values() for each in own}, hands_off=view.maintenance
@@ -121,9 +122,9 @@ class Keeper(Keeping):
         self._open_checks()
 
     def _keep_slots(self, view: View, known: Knowledge) -> None:
-        if not (known.record and self._server.connection) or time.monotonic() < self._slots_seen_s + INSPECT_S:
+        if not (known.record and self._server.connection) or self._clock.steady_s() < self._slots_seen_s + INSPECT_S:
             return
-        self._slots_seen_s = time.monotonic()
+        self._slots_seen_s = self._clock.steady_s()
         if self._instance.is_writable:
             self._logical.lead(known.record.standbys, view.reports)
         elif known.source and self._instance.copy.streaming and not view.maintenance:
@@ -139,23 +140,27 @@ class Keeper(Keeping):
 
     def _prepare_vote(self, view: View, known: Knowledge) -> None:
         if ballot := self._ballot(view, known):
-            self._changed_s = time.monotonic()
+            self._changed_s = self._clock.steady_s()
             if ballot != self._asked[0]:
-                self._asked = ballot, time.monotonic()
-            if time.monotonic() > self._asked[1] + ANSWER_S and self._server.connection is not None:
+                self._asked = ballot, self._clock.steady_s()
+            if self._clock.steady_s() > self._asked[1] + ANSWER_S and self._server.connection is not None:
                 self._promotion.hurry()
 
     def _resume(self, view: View, known: Knowledge) -> None:
         """Promote the primary again, if a crashed backend or a restart by hand has made it a standby."""
         if known.record is None or known.record.primary != self._me:
             self._promoted = False
-        if not self._promoted or self._server.connection is None or time.monotonic() < self._writable_s + RESUME_S:
+        if (
+            not self._promoted
+            or self._server.connection is None
+            or self._clock.steady_s() < self._writable_s + RESUME_S
+        ):
             return
         # An operator who swaps the roles by hand has promoted another copy, or lets this one follow.
         self._promoted = False
         if not self._instance.copy.streaming and not any(report.rogue for report in view.reports.values()):
             self._server.log("the primary has restarted as a standby, and is promoted again")
-            self._promote(time.monotonic() + ROUND_LIMIT_S / 2)
+            self._promote(self._clock.steady_s() + ROUND_LIMIT_S / 2)
 
     def _objection(self, view: View, known: Knowledge, chosen: bool) -> Verdict | None:
         record = known.record
@@ -195,8 +200,9 @@ class Keeper(Keeping):
         }
         details = "" if condition is Condition.ENTITLED and not self._awaited else self._details(known)
         self._notice(condition, known.record, view.present, bool(known.source))
-        if time.monotonic() > self._sight[1] + SIGHT_S:
-            self._sight = self._see(known).text(), time.monotonic()
+        if self._clock.steady_s() > self._sight[1] + SIGHT_S:
+            self._sight = self._see(known).text(), self._clock.steady_s()
+        self._explain(view, known, instance.copy, condition, score)
         self._show(known, condition)
         self._cluster.publish(view, report, condition, score, details, warnings, self._sight[0])
         self._end_requests(view, known, promoted=instance.is_writable)
@@ -253,7 +259,9 @@ class Keeper(Keeping):
         problem = self._problem(known)
         if lag_bytes is None and not problem:
             return ""
-        return Measurement(int(time.time() // REPORT_S * REPORT_S), lag_bytes=lag_bytes, problem=problem).text()
+        return Measurement(
+            int(self._clock.epoch_s() // REPORT_S * REPORT_S), lag_bytes=lag_bytes, problem=problem
+        ).text()
 
     def _problem(self, known: Knowledge) -> str:
         """Return why a standby does not follow, as far as that is known."""
@@ -290,13 +298,13 @@ class Keeper(Keeping):
                     self._publish(*self._look())
             return str(error)
         finally:
-            self._changed_s = time.monotonic()
+            self._changed_s = self._clock.steady_s()
             self._give_verdict()
         return ""
 
     def _promote(self, deadline: float) -> None:
         election = Election(self._me, self._cluster, self._server.folder, self._fetch)
-        self._keep_trying(deadline, lambda: self._try_promotion(deadline, election))
+        self._pursue(deadline, lambda: self._try_promotion(deadline, election))
 
     def _fetch(self, view: View, donor: str, address: str) -> None:
         server = self._server
@@ -322,13 +330,13 @@ class Keeper(Keeping):
             self._own_ballot = election.ballot
             self._publish(view, known)
             votes = election.win(view, known.record, instance.copy)
-        mode, notes, now_s = Mode(self._given.replication), server.folder.notes, int(time.time())
+        mode, notes, now_s = Mode(self._given.replication), server.folder.notes, int(self._clock.epoch_s())
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
         if self._pending:
-            deadline = time.monotonic() + ROUND_LIMIT_S / 2
+            deadline = self._clock.steady_s() + ROUND_LIMIT_S / 2
         self._promotion.carry_out(steps, view, known, deadline)
         instance.look()
-        self._promoted, self._writable_s, self._sight = True, time.monotonic(), ("", 0.0)
+        self._promoted, self._writable_s, self._sight = True, self._clock.steady_s(), ("", 0.0)
 
     def _demote(self, deadline: float) -> None:
         """Shut the primary down. The next round starts it as a standby, so the new primary does not wait for that."""
@@ -341,10 +349,10 @@ class Keeper(Keeping):
             # Clients still work during this checkpoint, and it leaves little for that of the shutdown.
             with suppress(AgentFailure, OSError), closing(server.connect()) as connection:
                 connection.send("CHECKPOINT")
-                if connection.has_answered(max(0, deadline - time.monotonic()) / 3):
+                if connection.has_answered(max(0, deadline - self._clock.steady_s()) / 3):
                     connection.rows()
         self._show()
-        server.stop((deadline - time.monotonic()) * 2 / 3 if healthy else 0)
+        server.stop((deadline - self._clock.steady_s()) * 2 / 3 if healthy else 0)
         self.end_term()
         end, self._refusal, self._promoted = self._instance.copy.position, None, False
         with suppress(AgentFailure, OSError):
@@ -374,4 +382,4 @@ def main() -> None:
         server.account.make_folder(given.log_path.parent, 0o750)
         given.log_path.touch(0o640)
         server.settings.write_password()
-        Keeper(server, Cluster(given)).run(requests)
+        Keeper(server, Cluster(given), Clock()).run(requests)

@@ -22,6 +22,7 @@ from agents.replicated import rules
 from agents.replicated.cluster import Cluster, View
 from agents.replicated.facts import NOWHERE, Position, Report, Source
 from agents.replicated.pace import Pace
+from agents.replicated.record import Record
 from agents.replicated.rules import Do, Knowledge, Mode, Step, Store, WaitFor
 
 REPORT_S: Final = 5.0
@@ -150,16 +151,16 @@ class Primary:
         # With ANY, all listed senders have the priority 1.
         ranks = {node: str(1 if slack else rank) for rank, node in enumerate(waited, 1) if node in senders}
         obeyed = in_force == list_text(waited, slack) and all(senders[node].priority == ranks[node] for node in ranks)
-        self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view)
+        self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view, record)
         return bool(steps)
 
-    def _carry_out(self, steps: Iterable[Step], view: View) -> None:
+    def _carry_out(self, steps: Iterable[Step], view: View, last: Record) -> None:
         """Carry out steps in their order. An exception ends them."""
         server, folder = self._server, self._server.folder
         for step in steps:
             match step:
                 case Store(record):
-                    self._cluster.store(record, view)
+                    self._cluster.succeed(last, record, view)
                     folder.note(rules.learn(folder.notes, [Report(record, self.floor)])._replace(era=record.era))
                     server.log(f"stored {record.text()}")
                 case WaitFor(names, slack):

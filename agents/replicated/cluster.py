@@ -41,6 +41,10 @@ class NoQuorum(NotNow):
     """It is of no use to wait for this: the cluster wants to stop the resources of this node."""
 
 
+class Breach(NotNow):
+    """A keeper was about to store a record that breaks the invariant. That is a fault of Vigil. Nothing is stored."""
+
+
 class Replaying(NotNow):
     """A server works on its log. That may take hours, and is no failure."""
 
@@ -85,9 +89,9 @@ class View(NamedTuple):
 class Cluster:
     """Each method can raise NotNow."""
 
-    def __init__(self, given: Given) -> None:
+    def __init__(self, given: Given, client: Client | None = None) -> None:
         self._given = given
-        self._client = Client(timeout_s=TIMEOUT_S)
+        self._client = client or Client(timeout_s=TIMEOUT_S)
         self._property = record.PROPERTY.format(given.instance)
         self._set = record.PROPERTY_SET.format(given.instance)
         self._report = f"{given.instance}-report"
@@ -147,6 +151,13 @@ class Cluster:
         with privileged():
             resolved = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())
         return links.hosts_in(resolved) | {node: {-1: each} for node, each in self._given.given_addresses.items()}
+
+    def succeed(self, last: Record | None, new: Record, view: View) -> None:
+        """Store the successor of the newest record that this node knows, if it keeps the invariant."""
+        if why := rules.breach(self._given.node, last, new):
+            after = last.text() if last else "none"
+            raise Breach(f"internal error: the record {new.text()} is not stored after {after}, because {why}")
+        self.store(new, view)
 
     def store(self, new: Record, view: View) -> None:
         """Replace the record of a view. Return only if it is on the disk of a node in each group that could go on."""

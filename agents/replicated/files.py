@@ -6,10 +6,14 @@ import os
 import time
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from agents.replicated import facts
 from agents.replicated.facts import Notes
 from agents.sdk import NotInstalled
+
+DECIDED: Final = "decided: "
+"""The beginning of a line in the log that gives a condition with its evidence."""
 
 
 class Notebook:
@@ -47,10 +51,11 @@ def read(path: Path) -> str:
         return ""
 
 
-def last_lines(path: Path, most_bytes: int = 4096) -> list[str]:
+def last_lines(path: Path, most_bytes: int = 8192) -> list[str]:
+    """Return the end of a log without the keeper's decisions. They follow a server's error, and would hide it."""
     with path.open("rb") as file:
         file.seek(max(0, path.stat().st_size - most_bytes))
-        return file.read().decode(errors="replace").splitlines()
+        return [each for each in file.read().decode(errors="replace").splitlines() if f"vigil: {DECIDED}" not in each]
 
 
 def log(path: Path, text: str) -> None:

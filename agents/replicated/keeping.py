@@ -1,4 +1,4 @@
-"""The part of a keeper that is the same for each database: its loop, and its dealings with agent and cluster.
+"""The part of a keeper that is the same for each database: its rounds, and its dealings with agent and cluster.
 
 A promotion that still waits for a replay at the end of its action counts as done, and goes on in the rounds. A failure
 would make the cluster restart the server, and the replay of a long statement would begin again each time.
@@ -6,20 +6,19 @@ would make the cluster restart the server, and the replay of a long statement wo
 
 from __future__ import annotations
 
-import socket
-import time
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import Callable
-from contextlib import chdir, suppress
+from contextlib import AbstractContextManager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from agents.readable import readable
-from agents.replicated import rules, verdict, void
+from agents.replicated import evidence, rules, verdict, void
 from agents.replicated.account import privileged, urgent
-from agents.replicated.cluster import Cluster, NoQuorum, NotNow, Outpaced, Replaying, View
-from agents.replicated.facts import Report, Stage
-from agents.replicated.files import Notebook
+from agents.replicated.clock import Clock
+from agents.replicated.cluster import Cluster, NotNow, Replaying, View
+from agents.replicated.facts import Copy, Report, Stage
+from agents.replicated.files import DECIDED, Notebook
 from agents.replicated.given import Given
+from agents.replicated.loop import BUSY_S, CALM_S, Loop
 from agents.replicated.record import COPY_ANEW, RESTORE, TAKE_OVER, Condition
 from agents.replicated.rules import Knowledge
 from agents.replicated.verdict import Verdict
@@ -32,10 +31,8 @@ if TYPE_CHECKING:
 
 SIGHT_S: Final = 2.0
 """Time between two reports for people, unless the copy is promoted."""
-CALM_S: Final = 0.5
-BUSY_S: Final = 0.1
-"""Time between two rounds: usually, and for `EAGER_S` after a change."""
 EAGER_S: Final = 2.0
+"""The rounds follow sooner for so long after a change."""
 ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
@@ -54,10 +51,13 @@ class _Pending(NamedTuple):
     worked_s: float
 
 
-class Keeping(ABC):
+class Keeping(Loop):
     """`_awaited`: what a slow promotion waits for; empty if there is none. `_own_ballot`: that of its election."""
 
-    def __init__(self, given: Given, cluster: Cluster, notebook: Notebook) -> None:
+    def __init__(
+        self, given: Given, cluster: Cluster, notebook: Notebook, clock: Clock, log: Callable[[str], None]
+    ) -> None:
+        super().__init__(clock, log)
         self._given = given
         self._me = given.node
         self._cluster = cluster
@@ -68,14 +68,7 @@ class Keeping(ABC):
         self._pending: _Pending | None = None
         self._given_up: Verdict | None = None
         self._situation: object = None
-        self._changed_s = time.monotonic()
-
-    @abstractmethod
-    def round(self) -> None: ...
-
-    @abstractmethod
-    def serve(self, action: str, deadline: str) -> str:
-        """Return why a request of the agent has failed; empty after a success."""
+        self._changed_s = self._clock.steady_s()
 
     @abstractmethod
     def _watched(self) -> HasFileno | None:
@@ -90,21 +83,18 @@ class Keeping(ABC):
     @abstractmethod
     def _publish(self, view: View, known: Knowledge) -> None: ...
 
-    def run(self, requests: socket.socket) -> None:
-        while True:
-            self.round()
-            pause_s = BUSY_S if time.monotonic() < self._changed_s + EAGER_S else CALM_S
-            # The connection becomes readable when the server ends.
-            watched = [each.fileno() for each in (requests, self._watched()) if each is not None]
-            if requests.fileno() in readable(watched, pause_s):
-                with urgent(), suppress(ConnectionError), requests.accept()[0] as agent:
-                    if request := agent.recv(256).decode():
-                        agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
+    def _pause(self, requests: int) -> set[int]:
+        pause_s = BUSY_S if self._clock.steady_s() < self._changed_s + EAGER_S else CALM_S
+        server = self._watched()  # The connection becomes readable when the server ends.
+        return self._clock.wait([requests, *([server.fileno()] if server else [])], pause_s)
 
-    def _try_round(self, log: Callable[[str], None]) -> None:
+    def _serving(self) -> AbstractContextManager[None]:
+        return urgent()
+
+    def _try_round(self) -> None:
         trouble = ""
         if self._pending:
-            self._go_on(self._pending, log)
+            self._go_on(self._pending)
         try:
             view, known = self._look()
             try:
@@ -114,9 +104,17 @@ class Keeping(ABC):
                 self._publish(view, known)
         except (AgentFailure, OSError) as error:
             trouble = str(error)
-        if trouble and trouble != self._trouble:
-            log(trouble)
+        self._decide("trouble", trouble, lambda: trouble)
         self._trouble = trouble
+
+    def _explain(self, view: View, known: Knowledge, copy: Copy, condition: Condition, score: str) -> None:
+        """Log a new condition, score or record, with what the rules have seen."""
+
+        def reason() -> str:
+            seen = evidence.of_copy(self._me, known, self._notebook.notes, copy, view.reports)
+            return f"{DECIDED}{self._me} is {condition}, with the score {score}: {seen}"
+
+        self._decide("condition", (condition, score, known.record), reason)
 
     def _report(self, view: View, known: Knowledge, condition: Condition) -> Report:
         notes = self._notebook.notes
@@ -135,7 +133,7 @@ class Keeping(ABC):
     def _notice(self, *situation: object) -> None:
         """Let the next rounds follow sooner if the situation has changed."""
         if situation != self._situation:
-            self._situation, self._changed_s = situation, time.monotonic()
+            self._situation, self._changed_s = situation, self._clock.steady_s()
 
     def _learn(self, view: View) -> Knowledge:
         notes = rules.learn(self._notebook.notes, view.reports.values())
@@ -185,63 +183,52 @@ class Keeping(ABC):
             valid_s = self._given.server_timeout + ROUND_LIMIT_S
             verdict.write(self._given.file("verdict"), self._given_up or self._refusal or found, valid_s)
 
-    def _keep_trying(self, deadline: float, promote: Callable[[], None]) -> None:
+    def _pursue(self, deadline: float, promote: Callable[[], None]) -> None:
         """Call `promote` until it raises no NotNow. After Replaying at the deadline, the rounds go on with it."""
         self._end_promotion()
-        began_s = told_s = time.monotonic()
-        problem = NotNow("its time was over")
+        began_s = told_s = self._clock.steady_s()
+
+        def pause_s(problem: NotNow) -> float:
+            nonlocal told_s
+            if self._clock.steady_s() > told_s + SLOW_PROMOTION_S:
+                told_s, self._awaited = self._clock.steady_s(), str(problem)
+                with suppress(AgentFailure, OSError):
+                    self._publish(*self._look())
+            return CALM_S if self._awaited and isinstance(problem, Replaying) else BUSY_S / 2
+
         try:
-            while time.monotonic() < deadline and not isinstance(problem, (NoQuorum, Outpaced)):
-                try:
-                    return promote()
-                except NotNow as error:
-                    problem = error
-                if time.monotonic() > told_s + SLOW_PROMOTION_S:
-                    told_s, self._awaited = time.monotonic(), str(problem)
-                    with suppress(AgentFailure, OSError):
-                        self._publish(*self._look())
-                time.sleep(CALM_S if self._awaited and isinstance(problem, Replaying) else BUSY_S / 2)
-            if not isinstance(problem, Replaying):
-                raise AgentFailure(f"{self._me} is not promoted: {problem}")
-            self._pending, self._awaited = _Pending(promote, deadline - began_s, time.monotonic()), str(problem)
-            return None
+            if began_s >= deadline:
+                raise NotNow("its time was over")
+            self._retry(promote, deadline, pause_s)
+        except Replaying as problem:
+            self._pending, self._awaited = _Pending(promote, deadline - began_s, self._clock.steady_s()), str(problem)
+        except NotNow as problem:
+            raise AgentFailure(f"{self._me} is not promoted: {problem}") from None
         finally:
             if not self._pending:
                 self._end_promotion()
 
-    def _go_on(self, pending: _Pending, log: Callable[[str], None]) -> None:
+    def _go_on(self, pending: _Pending) -> None:
         """Make one more attempt at a promotion that has outlasted its action."""
         try:
             pending.promote()
         except NotNow as error:
             self._awaited = str(error)
             if isinstance(error, Replaying):
-                self._pending = pending._replace(worked_s=time.monotonic())
-            elif time.monotonic() > pending.worked_s + pending.patience_s:
-                self._give_up(f"{self._me} is not promoted: {error}", log)
+                self._pending = pending._replace(worked_s=self._clock.steady_s())
+            elif self._clock.steady_s() > pending.worked_s + pending.patience_s:
+                self._give_up(f"{self._me} is not promoted: {error}")
         except (AgentFailure, OSError) as error:
-            self._give_up(str(error), log)
+            self._give_up(str(error))
         else:
             self._end_promotion()
 
-    def _give_up(self, reason: str, log: Callable[[str], None]) -> None:
-        log(reason)
+    def _give_up(self, reason: str) -> None:
+        self._log(reason)
         self._end_promotion()
         self._given_up = Verdict(State.FAILED_PROMOTED, reason)
 
     def _end_promotion(self) -> None:
         """Forget a promotion that has outlasted its action. A demotion has to call this."""
         self._pending, self._given_up, self._awaited, self._own_ballot = None, None, "", ""
-        self._changed_s = time.monotonic()
-
-
-def listen(given: Given) -> socket.socket:
-    """Return the socket for the agent's requests."""
-    path = given.file("socket")
-    path.unlink(missing_ok=True)
-    requests = socket.socket(socket.AF_UNIX)
-    with chdir(path.parent):  # The path of a socket has at most 107 bytes.
-        requests.bind(path.name)
-    path.chmod(0o600)
-    requests.listen()
-    return requests
+        self._changed_s = self._clock.steady_s()

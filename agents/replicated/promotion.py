@@ -61,7 +61,7 @@ class Promoting(ABC):
                     # An earlier Store may have failed and yet taken effect.
                     if not (self._before and rules.is_promoting(self._me, known.record, self._before)):
                         self._before = known.record or record
-                    self._cluster.store(record, view)
+                    self._cluster.succeed(known.record, record, view)
                     notes = rules.learn(self._notebook.notes, [Report(record)])
                     past = self._stored(notes.past)
                     self._notebook.note(notes._replace(era=record.era, attempt=self._before, past=past))
@@ -88,7 +88,7 @@ class Promoting(ABC):
             self._close(past, back)
         finally:
             if back is not None:  # also with a full disk, which may be the cause
-                self._cluster.store(back, view)
+                self._cluster.succeed(known.record, back, view)
                 self._log(f"the promotion has failed; stored {back.text()}")
 
     def _close(self, past: Past, back: Record | None = None) -> None:

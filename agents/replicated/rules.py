@@ -126,6 +126,25 @@ def is_saved_enough(nodes: Collection[str], lacking: Collection[str]) -> bool:
     return 2 * len(lacking) <= len(nodes)
 
 
+def breach(me: str, last: Record | None, new: Record) -> str:
+    """Return how a record that this node is about to store breaks the invariant; "" if it does not.
+
+    `last`: the newest record that the node knows. Only a person's choice, or a reset log, begins an era.
+    """
+    if len(set(new.entitled)) < len(new.entitled) or not 0 <= new.slack <= len(new.standbys):
+        return "it names a node twice, or has more slack than standbys"
+    if last and new.version <= last.version:
+        return "it is not later than the last one"
+    if last is None or new.era != last.era:
+        return "" if new.entitled == (me,) else "an era has to begin with only this node"
+    if last.primary == me:
+        # A promotion that has failed gives the former record back.
+        return "" if new.primary == me or not last.standbys else "it hands a primary with standbys over"
+    if me not in last.standbys:
+        return "this node is not entitled"
+    return "" if new.entitled == (me,) else "a promotion has to name only this node"
+
+
 def learn(notes: Notes, reports: Collection[Report]) -> Notes:
     """Return the notes with the newest record and the highest floor that anybody has."""
     known = [(each.record, each.floor) for each in (Report(notes.record, notes.floor), *reports) if each.record]

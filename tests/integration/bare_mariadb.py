@@ -17,6 +17,7 @@ from agents.mariadb.parameters import Parameters
 from agents.mariadb.relay import FLUSHED
 from agents.mariadb.server import Server
 from agents.replicated import facts, sight
+from agents.replicated.clock import Clock
 from agents.replicated.facts import Report
 from agents.replicated.sight import Sight
 
@@ -39,7 +40,7 @@ class Node(bare_postgresql.Node):
         return Server(self._given(Parameters, own))
 
     def _new_keeper(self) -> Keeper:
-        return Keeper(self.server, Members(self.server.given, self.group))
+        return Keeper(self.server, Members(self.server.given, self.group), Clock())
 
     def crash(self) -> None:
         """Kill the server and its keeper. No stop of the agent follows."""

@@ -25,6 +25,7 @@ from agents.postgresql.server import Server
 from agents.postgresql.wire import Connection, SqlError
 from agents.replicated import facts
 from agents.replicated.account import Account
+from agents.replicated.clock import Clock
 from agents.replicated.cluster import Cluster, NotNow, View
 from agents.replicated.election import Election
 from agents.replicated.record import Record
@@ -78,7 +79,7 @@ class Node:
 
     def _new_keeper(self) -> Keeper:
         self.server.settings.write_password()
-        return Keeper(self.server, Members(self.server.given, self.group))
+        return Keeper(self.server, Members(self.server.given, self.group), Clock())
 
     def _given(self, kind, own):
         values = {

@@ -57,7 +57,7 @@ def test_reports_of_the_last_release_promise_nothing_new():
 class Promotion(Promoting):
     def __init__(self, folder, records, *, writable=False, proven=True):
         self.notebook, self.writable, self.proven = Notebook(folder), writable, proven
-        cluster = SimpleNamespace(store=lambda record, _: records.append(record))
+        cluster = SimpleNamespace(succeed=lambda _last, record, _view: records.append(record))
         super().__init__("n2", cluster, self.notebook, lambda _: None)
 
     def _stored(self, past):
@@ -93,18 +93,18 @@ def test_a_later_keeper_gives_a_promotion_back_only_if_it_has_taken_no_write(tmp
 class Keeper(keeping.Keeping):
     """Its promotion raises `obstacle`, if there is one."""
 
-    def __init__(self, folder, obstacle):
+    def __init__(self, folder, clock, obstacle):
         self.obstacle, self.told, self.file = obstacle, [], folder / "verdict"
         given = SimpleNamespace(node="n2", server_timeout=10, file=lambda _: self.file)
-        super().__init__(given, None, Notebook(folder))
+        super().__init__(given, None, Notebook(folder), clock, lambda _: None)
 
     def round(self):
-        self._try_round(lambda _: None)
+        self._try_round()
         self._write_verdict(Verdict(State.RUNNING if self.obstacle else State.PROMOTED))
         return verdict.read(self.file, int(self.file.read_text().split()[1])).code
 
     def serve(self, action, deadline):
-        self._keep_trying(float(deadline), self._promote)
+        self._pursue(float(deadline), self._promote)
 
     def _promote(self):
         if self.obstacle:
@@ -124,16 +124,14 @@ class Keeper(keeping.Keeping):
 
 
 @pytest.fixture
-def clock(monkeypatch):
+def clock():
     passed = [time.monotonic()]
-    fake = SimpleNamespace(monotonic=lambda: sum(passed), sleep=passed.append)
-    monkeypatch.setattr(keeping, "time", fake)
-    return fake
+    return SimpleNamespace(steady_s=lambda: sum(passed), sleep=passed.append)
 
 
 def test_a_replay_that_works_outlasts_the_action_and_is_published(tmp_path, clock):
-    keeper = Keeper(tmp_path, Replaying("9 commits are left"))
-    keeper.serve("promote", clock.monotonic() + 20)
+    keeper = Keeper(tmp_path, clock, Replaying("9 commits are left"))
+    keeper.serve("promote", clock.steady_s() + 20)
     assert set(keeper.told) == {"9 commits are left"}
     clock.sleep(10_000)
     assert keeper.round() == State.PROMOTED
@@ -142,11 +140,11 @@ def test_a_replay_that_works_outlasts_the_action_and_is_published(tmp_path, cloc
 
 
 def test_a_replay_that_stops_working_fails_after_the_time_of_the_action(tmp_path, clock):
-    keeper = Keeper(tmp_path, NotNow("an error"))
+    keeper = Keeper(tmp_path, clock, NotNow("an error"))
     with pytest.raises(AgentFailure, match="n2 is not promoted: an error"):
-        keeper.serve("promote", clock.monotonic() + 20)
+        keeper.serve("promote", clock.steady_s() + 20)
     keeper.obstacle = Replaying("9 commits are left")
-    keeper.serve("promote", clock.monotonic() + 20)
+    keeper.serve("promote", clock.steady_s() + 20)
     keeper.obstacle = NotNow("an error")
     assert keeper.round() == State.PROMOTED
     clock.sleep(21)
