@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import socket
+from collections.abc import Iterable
+from pathlib import Path
 from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
@@ -13,6 +15,8 @@ from agents.secrecy import covered
 TIMEOUT_S: Final = 5
 UNAVAILABLE: Final = "it answered 503"
 """Beginning of the problem of an application that lives, and declines to serve (RFC 9110, 15.6.4)."""
+FOUND: Final = "VIGIL_CHECK_PROBLEM"
+"""The variable with the problem, as JSON, that the daemon has found just before it has started a monitor."""
 _PORTS: Final = {"http": 80, "https": 443, "tcp": 0}
 _EXPECTED: Final = "expected http://localhost:8080/health, https://..., tcp://localhost:8080 or a command"
 
@@ -58,6 +62,14 @@ def problem(check: str, timeout_s: float = TIMEOUT_S, *, address: str = "") -> s
         return _ask(url, timeout_s, address)
     except asking.FAILURES as error:
         return asking.problem_of(error, timeout_s)
+
+
+def record(state: Path, answered: float, failures: int, starts: Iterable[str] = ()) -> None:
+    """Replace the file in which ocf:vigil:ServiceCheck keeps its last answer, and what has happened since."""
+    new = state.with_suffix(".new")
+    new.parent.mkdir(parents=True, exist_ok=True)
+    new.write_text(f"{answered} {failures} {' '.join(starts)}\n", encoding="ascii")
+    new.replace(state)
 
 
 def _ask(url: SplitResult, timeout_s: float, address: str) -> str:

@@ -12,7 +12,7 @@ ask_keeper() {
     esac
 }
 
-# Set code and problem. Fail unless a living keeper has given the verdict lately (agents/replicated/verdict.py).
+# Set code and problem. Fail unless a living keeper has given the verdict lately (agents/verdict.py).
 read_verdict() {
     [ -r "$files.verdict" ] && read -r code keeper until_s problem < "$files.verdict" && read -r now_s _ < /proc/uptime &&
         [ "${now_s%.*}" -lt "$until_s" ] && [ -e "/proc/$keeper" ]

@@ -21,7 +21,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from agents import agent_output, command, published, secrecy
+from agents import agent_output, command, own_monitors, published, secrecy
 from agents.command import Command, Convention
 from agents.engines.units import UnitContainers
 from agents.environment import base_environment
@@ -155,7 +155,7 @@ class Runner:
             await self._shutdown_order.prepare(operation)
         # A dead disk can block all monitors at once. The stops that follow must not wait for them.
         async with self._slots[operation.interval_ms > 0]:
-            run = partial(self._until_settled, convention, operation, prepared, step)
+            run = partial(self._answer, convention, operation, prepared, step)
             return await (run() if self._remains is None else self._remains.around(operation, run))
 
     async def _is_known(self, operation: Operation) -> bool:
@@ -172,11 +172,26 @@ class Runner:
         """End the agents that a killed daemon left running. Call this before the first `run`."""
         return [] if self._ledger is None else await self._ledger.end_orphans()
 
-    async def _until_settled(
-        self, convention: Convention, operation: Operation, prepared: Command, step: Operation | None = None
+    async def _answer(
+        self, convention: Convention, operation: Operation, prepared: Command, step: Operation
     ) -> OperationResult:
         began = time.monotonic()
-        left = operation.timeout_ms
+        found = await own_monitors.answer(operation, prepared) if self.supervises else prepared
+        spent = round((time.monotonic() - began) * 1000)
+        if isinstance(found, OperationResult):
+            return replace(found, run_ms=spent)
+        return await self._until_settled(convention, operation, found, step, spent)
+
+    async def _until_settled(
+        self,
+        convention: Convention,
+        operation: Operation,
+        prepared: Command,
+        step: Operation | None = None,
+        spent: int = 0,
+    ) -> OperationResult:
+        began = time.monotonic() - spent / 1000
+        left = _left(operation, spent)
         asked = step or operation
         stops_again = operation.action == "stop"
         while True:

@@ -36,13 +36,6 @@ def vigil_processes(lab: Lab, node: str) -> list[int]:
     return found
 
 
-def pss_kib(pid: int) -> int:
-    for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines():
-        if line.startswith("Pss:"):
-            return int(line.split()[1])
-    return 0
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--nodes", type=int, default=2)
@@ -75,7 +68,7 @@ def main() -> int:
             own, agents = (
                 (now - then) / options.seconds * 100 for now, then in zip(cpu_s(each), before[node], strict=True)
             )
-            pss_mib = sum(map(pss_kib, each)) / 1024
+            pss_mib = sum(map(labs.memory_mib, each))
             print(f"{node:>7} {len(each):>10} {own:>7.2f} {agents:>9.2f} {pss_mib:>8.1f}")
     finally:
         cluster.down("idle")

@@ -60,6 +60,12 @@ def cpu_s(pids: Iterable[int]) -> tuple[float, float]:
     return own / TICKS, agents / TICKS
 
 
+def memory_mib(pid: int, *fields: str) -> float:
+    """Return the sum of some lines of a process's smaps_rollup (proc(5)). Default: its PSS."""
+    lines = (line.split() for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines())
+    return sum(int(words[1]) for words in lines if words[0].rstrip(":") in (fields or ("Pss",))) / 1024
+
+
 class Usage:
     """CPU time of Vigil on some nodes since this object was made."""
 

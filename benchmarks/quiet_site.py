@@ -55,6 +55,20 @@ crm protect shop --ip {SUBNET}.100 --check http://localhost:8080/ --folder /srv/
 
 
 @contextmanager
+def release_beside(commit: str) -> Iterator[Path]:
+    """Enter a new folder for labs, and yield the code of a commit in it."""
+    home = labs.own_home()
+    try:
+        home.chmod(0o755)
+        os.chdir(home)  # Python would prefer the code in the current folder.
+        archive = ["git", "archive", "--prefix=code/", commit, "crm", "messaging", "agents", "fencing"]
+        subprocess.run(["tar", "-x"], input=subprocess.check_output(archive, cwd=ROOT), check=True)
+        yield home / "code"
+    finally:
+        shutil.rmtree(home, ignore_errors=True)
+
+
+@contextmanager
 def site(name: str, code: Path, timers: Timers = TIMERS) -> Iterator[Lab]:
     os.environ["PYTHONPATH"] = str(code)
     lab, _ = cluster.plan(
@@ -120,13 +134,8 @@ def main() -> int:
     parser.add_argument("--release", default="a04808ec")
     options = parser.parse_args()
     with ExitStack() as stack:
-        home = labs.own_home()
-        stack.callback(shutil.rmtree, home, ignore_errors=True)
-        home.chmod(0o755)
-        os.chdir(home)  # Python would prefer the code in the current folder.
-        archive = ["git", "archive", "--prefix=code/", options.release, "crm", "messaging", "agents", "fencing"]
-        subprocess.run(["tar", "-x"], input=subprocess.check_output(archive, cwd=ROOT), check=True)
-        sites = {name: stack.enter_context(site(name, code)) for name, code in (("old", home / "code"), ("new", ROOT))}
+        codes = {"old": stack.enter_context(release_beside(options.release)), "new": ROOT}
+        sites = {name: stack.enter_context(site(name, code)) for name, code in codes.items()}
         found: dict[str, set[str]] = {name: set() for name in sites}
         idle = watch(sites, options.minutes * 30, found)
         for _ in os.sched_getaffinity(0):

@@ -20,7 +20,7 @@ def _labs(names: str) -> tuple[str, ...]:
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
     "databases": _labs("postgresql mariadb paf database_ replicated_databases void_database"),
-    "folders": _labs("folder"),
+    "folders": (*_labs("folder"), "simulation/test_folder_histories.py"),
     "applications": _labs("applications ordinary_servers"),
     "sites": _labs("data_ silent_faults"),
     "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),

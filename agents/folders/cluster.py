@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -52,13 +53,13 @@ class Members(Cluster):
 
     def sight(self, noted: str) -> Sight:
         """Return the cluster as a node sees it that has this record in its notes."""
-        values, view = self._call("attribute.query", lifetime="reboot", held=True)["values"], self.view()
+        view = self.view()
         notes = rules.learn(facts.Notes(record.parse(noted)), view.reports.values())
         known = rules.know(self._given.node, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
         reports = {}
         for node in view.present:
             with suppress(KeyError, TypeError, ValueError):
-                reports[node] = Report(*json.loads(values[node][f"{self._given.instance}-copy"])[: len(Report._fields)])
+                reports[node] = _parsed(view.values[node][f"{self._given.instance}-copy"])
         return Sight(view, known.record, notes.record, known.informed, reports)
 
     def tell(self, sight: Sight, report: Report, public: Mapping[str, str], measured: str = "") -> None:
@@ -93,4 +94,9 @@ class Members(Cluster):
         )
 
     def _settings(self) -> Any:
-        return json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())
+        return json.loads(self._resolved.read_bytes())
+
+
+@lru_cache(maxsize=facts.PARSED)
+def _parsed(report: str) -> Report:
+    return Report(*json.loads(report)[: len(Report._fields)])

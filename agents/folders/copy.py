@@ -30,7 +30,8 @@ LOOK_S: Final = 1.0
 BLIND_S: Final = 10.0
 """Time between two full comparisons while some folders cannot be watched."""
 SERVED_S: Final = 10.0
-"""A source notes so often that it still runs. What was put on a spare before its crash is no work by hand."""
+"""A source notes so often that it still runs, unless all spares follow it. What was put on a spare before its crash is
+no work by hand."""
 START_S: Final = 30.0
 """A new source puts a full comparison off for so long, because that would slow the start of the service down."""
 MAX_DELETED: Final = 20_000
@@ -72,6 +73,8 @@ class Copy:
         self.overruled: Overruled | None = None
         self.deleted: dict[str, Moment] = {}
         """The deletions that this spare has received after the moment up to which it is complete."""
+        self.followed_until = 0.0
+        """Until then, no other copy can have work by hand, because each one follows this source."""
         self.placing = False
         """Files have arrived that `front` does not count yet."""
         self._front: Moment = ()
@@ -212,7 +215,8 @@ class Copy:
                 if due and self.journal.blind:
                     self.journal.watch_all()
                 self.settle(fully=due and bool(self.term or self.journal.blind))  # A spare compares with its source.
-                if self.term and abs(time.time() - self.notes.served_s) > SERVED_S:
+                unfollowed = self.term and time.monotonic() > self.followed_until
+                if unfollowed and abs(time.time() - self.notes.served_s) > SERVED_S:
                     self.note(served_s=time.time())
                 self.problem = ""
             except OSError as error:

@@ -54,7 +54,7 @@ def weigh(scope: Scope, ledger: Ledger, notes: Notes, edits: Mapping[str, Edit],
         edits,
         files=ledger.count() if missing else 0,
         emptied=any(tree.is_empty(scope, root) for root in set(map(scope.root_of, missing))),
-        booted_s=booted_s(),
+        booted_s=booted_s() if edits else 0,
         intact=[tick for name, tick in newest.items() if name not in lost],
     )
     return rules.judge(notes, disk, lambda since_s, until_s: _has_started(tuple(units), since_s, until_s))

@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from agents import verdict
 from agents.folders import evidence, lacks, rules, shelves, tree, words
 from agents.folders.agent import Folders
 from agents.folders.cluster import Members, Sight
@@ -25,14 +26,13 @@ from agents.folders.source import OPEN_S, Source
 from agents.folders.spare import InUse, Spare
 from agents.folders.words import Condition, Loss, Overruled
 from agents.measurement import Measurement
-from agents.replicated import verdict
 from agents.replicated.clock import Clock
 from agents.replicated.cluster import NotNow
 from agents.replicated.loop import BUSY_S, CALM_S, Loop, listen
 from agents.replicated.record import TAKE_OVER, Record
 from agents.replicated.rules import NEVER, PRIMARY_SCORE, RESERVE_SCORE
-from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, State
+from agents.verdict import Verdict
 
 ROUND_LIMIT_S: Final = 60.0
 """After this time without a round, the monitor replaces the keeper."""
@@ -193,6 +193,10 @@ class Keeper(Loop):
                 return
         self._source.members, self._source.final = others, self._end is not None
         self._source.max_lag_s = self._given.max_lag
+        if rules.are_followers(
+            self._source.progress(), dict.fromkeys(sight.view.present, Report()) | {**sight.reports}
+        ):
+            self._copy.followed_until = self._clock.steady_s() + rules.REPORT_S
 
     def _store_standbys(self, sight: Sight, record: Record) -> bool:
         digest, spares = self._copy.scope.digest, self._source.progress() if self._source else {}
@@ -503,6 +507,7 @@ def _end_all(failure: threading.ExceptHookArgs) -> None:
 def main() -> None:
     threading.excepthook = _end_all
     given = Folders()
+    given.keep_values()
     members = Members(given)
     requests = listen(given)
     Keeper(given, members, Machine(given, members), Clock()).run(requests)

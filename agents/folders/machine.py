@@ -87,8 +87,9 @@ class Machine:
             with suppress(OSError):
                 found = shelves.Shelves(copy.scope, copy.home)
                 copy.rotations.review(found, time.monotonic(), repairing=bool(copy.edits))
-                self.aside = ", ".join(found.with_files_aside(copy.rotations.hides))
+                existing = found.existing()
+                self.aside = ", ".join(found.with_files_aside(copy.rotations.hides, existing))
                 skipped_s = jumps.skipped_s(now_s := time.time(), time.monotonic())
-                for each in found.existing():
+                for each in existing:
                     shelves.tidy(each, now_s=now_s, skipped_s=skipped_s)
             time.sleep(SHELVES_S)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import re
+import stat
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
@@ -21,6 +22,7 @@ from agents.folders.ledger import Ledger
 from agents.folders.scope import Scope, is_within, parent_of
 
 VISIT_S: Final = 3600
+_MOUNTINFO: Final = Path("/proc/self/mountinfo")
 _REMOTE: Final = re.compile(r"nfs|cifs|smb|fuse|autofs|ceph|9p|virtiofs|gfs2|ocfs2")
 
 
@@ -38,9 +40,15 @@ def mounted() -> dict[str, str]:
 
 
 def ground_of(scope: Scope) -> Ground:
-    entries = (tree.look(name) for root in scope.roots for name in (parent_of(root), root))
-    inodes = tuple(each.inode if each and each.kind == tree.FOLDER else 0 for each in entries)
-    return Ground(_points(scope, Path("/proc/self/mountinfo").read_bytes()), inodes)
+    inodes = tuple(_folder_inode(name) for root in scope.roots for name in (parent_of(root), root))
+    return Ground(_points(scope, _MOUNTINFO.read_bytes()), inodes)
+
+
+def _folder_inode(name: str) -> int:
+    with suppress(*tree.ABSENT), tree.reach(name) as path:
+        found = os.lstat(path)
+        return found.st_ino if stat.S_ISDIR(found.st_mode) else 0
+    return 0
 
 
 @lru_cache(maxsize=1)

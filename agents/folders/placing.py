@@ -14,6 +14,7 @@ import os
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import cached_property
 from typing import Final
 
 from agents.folders import edits, holes, rules, shelves, tree
@@ -47,8 +48,11 @@ class Placer:
     ) -> None:
         self._copy, self._term, self._history, self._failed = copy, term, history, failed
         self._seen = seen or {}
-        self.shelves = Shelves(copy.scope, copy.home)
         self.strangers: set[str] = set()
+
+    @cached_property
+    def shelves(self) -> Shelves:
+        return Shelves(self._copy.scope, self._copy.home)  # An idle round needs none.
 
     def install(self, entries: Sequence[Entry], staged: str, tick: int) -> dict[str, str]:
         """Move received files to their places, folders first.

@@ -448,6 +448,17 @@ def givers(me: str, record: Record | None, reports: Mapping[str, Report]) -> lis
     return sorted(set(later) - {me, record.primary})
 
 
+def are_followers(spares: Mapping[str, Progress], reports: Mapping[str, Report]) -> bool:
+    """Return whether each other node either undoes all edits at once, or is present and has never had a copy."""
+
+    def follows(other: Report | None, spare: Progress) -> bool:
+        if other is None or other.work:
+            return False
+        return spare.tick is not None and spare.lag_s <= REPORT_S if other.health or other.position[0] else True
+
+    return all(follows(reports.get(node), spare) for node, spare in spares.items())
+
+
 def unheard(me: str, record: Record | None, reports: Mapping[str, Report], waited_s: float) -> list[str]:
     """Return the spares whose reports may be older than their last files. A promotion waits for them.
 

@@ -28,7 +28,7 @@ import shutil
 import stat
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
@@ -155,8 +155,13 @@ class Shelves:
                     found.setdefault((given.st_dev, given.st_ino), shelf)
         return sorted(found.values())
 
-    def with_files_aside(self, hides: Callable[[str, int], bool] = lambda *_: False) -> list[str]:
-        """Return the places with files that a person has to decide about. `hides` gets former name and inode."""
+    def with_files_aside(
+        self, hides: Callable[[str, int], bool] = lambda *_: False, among: Sequence[str] = ()
+    ) -> list[str]:
+        """Return the places with files that a person has to decide about. `hides` gets former name and inode.
+
+        `among`: the result of `existing`, if the caller has it.
+        """
 
         def is_open(batch: Batch) -> bool:
             def skips(name: str, inode: int) -> bool:
@@ -164,7 +169,7 @@ class Shelves:
 
             return _OVERRULED not in batch.name and not tree.is_empty(Scope((batch.path,)), batch.path, skips)
 
-        return [f"{shelf}/{ASIDE}" for shelf in self.existing() if any(map(is_open, batches(shelf, ASIDE)))]
+        return [f"{shelf}/{ASIDE}" for shelf in among or self.existing() if any(map(is_open, batches(shelf, ASIDE)))]
 
     def keep(self, path: str, name: str, part: str, *, overruled: bool = False) -> None:
         """Keep a file, a link or a folder without its content. Call this while its folders still exist. Raise OSError.

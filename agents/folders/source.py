@@ -163,8 +163,9 @@ class _Session:
             raise ValueError("a wish is outside the configured paths")
         self._journal.put_back(self._feed, dict.fromkeys(wishes, Change(_WISHED, asked)))
         if not (wishes or self._feed.gap or (self._listing and self._catching_up)):
-            self._feed.news.wait(GATHER_S if self._source.final and self._deferred else IDLE_S)
-            time.sleep(GATHER_S)
+            patience_s = GATHER_S if self._source.final and self._deferred else IDLE_S
+            if self._feed.news.wait(patience_s + GATHER_S):
+                time.sleep(GATHER_S)
         page, began = self._page(), time.monotonic()
         (self._changes, tick), self._deferred, self._moved_open = self._journal.take(self._feed), {}, set()
         found = {name: self._look(name) for name in self._changes}

@@ -125,6 +125,8 @@ MEANINGS: Final = {
 
 def printable(text: str) -> str:
     """Return a text with escapes for line breaks and the like. File names can have any bytes."""
+    if text.isprintable():
+        return text
     return "".join(each if each.isprintable() else ascii(each)[1:-1].replace("\\udc", "\\x") for each in text)
 
 

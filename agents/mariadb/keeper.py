@@ -30,8 +30,8 @@ from agents.replicated.loop import listen
 from agents.replicated.record import MEANINGS, Condition
 from agents.replicated.rules import NEVER, Knowledge, Mode
 from agents.replicated.sight import Sight, checksum
-from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, NotInstalled, State
+from agents.verdict import Verdict
 
 ACCOUNTS_S: Final = 2.0
 """Time between two looks at the agent's accounts."""
@@ -349,6 +349,7 @@ def _pulse(view: View, node: str) -> Pulse:
 
 def main() -> None:
     given = Parameters()
+    given.keep_values()
     server, requests = Server(given), listen(given)
     os.umask(0o022)
     with server.account.acting():

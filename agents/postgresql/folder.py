@@ -32,6 +32,7 @@ class Folder(Notebook):
     def __init__(self, given: Parameters, account: Account) -> None:
         super().__init__(given.notes_dir)
         self.path = given.pgdata
+        self._wal, self._tablespaces = self.path / "pg_wal", self.path / "pg_tblspc"
         self._given = given
         self._account = account
         self._control: tuple[bytes, Control] | None = None
@@ -87,10 +88,13 @@ class Folder(Notebook):
         """Return the folders in which the server cannot write, each with the reason."""
         # This runs in each round. `places` would wait for a file system that a snapshot has frozen.
         disks: dict[int, Path] = {}
-        for each in (self.path, self.path / "pg_wal", *self.path.glob("pg_tblspc/*")):
+        spaces: list[Path] = []
+        with suppress(OSError):
+            spaces += self._tablespaces.iterdir()
+        for each in (self.path, self._wal, *spaces):
             with suppress(OSError):
-                disks.setdefault(each.stat().st_dev, each.resolve())
-        return ", ".join(f"{each}: {problem}" for each in disks.values() if (problem := aside.disk_problem(each)))
+                disks.setdefault(each.stat().st_dev, each)
+        return ", ".join(f"{each.resolve()}: {found}" for each in disks.values() if (found := aside.disk_problem(each)))
 
     def has_unreplayed(self, position: Position, received: int) -> bool:
         """Return whether the WAL up to `received` has more than a fragment of a record beyond a position."""

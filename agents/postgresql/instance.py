@@ -20,8 +20,8 @@ from agents.replicated import aside, rules
 from agents.replicated.facts import Copy, Hold, Past, Position, Stage
 from agents.replicated.record import Record
 from agents.replicated.rules import NOBODY, Knowledge, Repair
-from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, State
+from agents.verdict import Verdict
 
 START_S: Final = 5.0
 """Time that a start waits for connections. A longer recovery goes on in the background."""

@@ -37,8 +37,8 @@ from agents.replicated.loop import listen
 from agents.replicated.record import COPY_ANEW, MEANINGS, Condition
 from agents.replicated.rules import NEVER, Duty, Knowledge, Mode
 from agents.replicated.sight import Sight
-from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, NotInstalled, State
+from agents.verdict import Verdict
 
 RESUME_S: Final = 5.0
 """Time for the cluster to act when its primary has come back as a standby. In maintenance it does not."""
@@ -374,6 +374,7 @@ class Keeper(Keeping):
 
 def main() -> None:
     given = Parameters()
+    given.keep_values()
     server, requests = Server(given), listen(given)
     os.umask(0o022)
     with server.account.acting():

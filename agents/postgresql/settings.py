@@ -11,6 +11,7 @@ import shutil
 import time
 import zlib
 from collections.abc import Collection, Iterable, Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +40,8 @@ class Settings:
         self._given = given
         self._file = given.pgdata / "postgresql.auto.conf"
         self._passwords = given.notes_dir / "pgpass"
+        self._admitted: tuple[str, list[str]] | None = None
+        """A text of pg_hba.conf that is right for these addresses."""
 
     def prepare(self) -> None:
         """Write the settings that a server needs in both roles."""
@@ -91,23 +94,26 @@ class Settings:
 
     def change(self, values: Mapping[str, str], removed: Collection[str] = ()) -> bool:
         """Write settings. Return whether the file has changed."""
-        lines = read(self._file).splitlines()
-        wanted = without(lines, {*values, *removed})
-        wanted += (_line(name, value) for name, value in values.items())
-        return sorted(wanted) != sorted(lines) and _write_lines(self._file, wanted)
+        wanted = _changed(read(self._file), tuple(values.items()), frozenset(removed))
+        return wanted is not None and _write_lines(self._file, wanted)
 
     def admit(self, hba: Path, addresses: Iterable[str]) -> bool:
         """Let the nodes and the clients log in. Return whether the file has changed.
 
         The first line that matches decides. So those for clients come last, and the administrator's own outrank them.
         """
+        found = read(hba), sorted(addresses)
+        if found == self._admitted:
+            return False
         role = f'"{self._given.replication_user}"'
-        nodes = [_rule("replication,postgres", role, each) for each in sorted(addresses)]
+        nodes = [_rule("replication,postgres", role, each) for each in found[1]]
         clients = [_rule("all", "all", each) for each in self._given.clients.split()]
-        lines = read(hba).splitlines()
+        lines = found[0].splitlines()
         keeper = [line for line in lines if line == self._keeper_rule]
         own = [line for line in lines if not is_ours(line)]
-        return _write_lines(hba, [*keeper, *nodes, *own, *clients])
+        wanted = [*keeper, *nodes, *own, *clients]
+        self._admitted = "".join(f"{line}\n" for line in wanted), found[1]
+        return _write_lines(hba, wanted)
 
     def admit_keeper(self, hba: Path) -> bool:
         """Let the owner of the data log in on the socket. Return whether the file has changed."""
@@ -136,6 +142,14 @@ class Settings:
 def without(lines: Iterable[str], names: Collection[str]) -> list[str]:
     """Return the lines of a configuration that set none of these."""
     return [line for line in lines if re.split(r"[\s=]", line.strip().lower())[0] not in names]
+
+
+@lru_cache(maxsize=4)
+def _changed(text: str, values: tuple[tuple[str, str], ...], removed: frozenset[str]) -> tuple[str, ...] | None:
+    """Return the lines of a configuration with these settings; None if it has them. Each round asks the same."""
+    lines = text.splitlines()
+    wanted = (*without(lines, removed.union(name for name, _ in values)), *(_line(*each) for each in values))
+    return None if sorted(wanted) == sorted(lines) else wanted
 
 
 def is_settled(path: Path) -> bool:

@@ -19,6 +19,7 @@ _SETTINGS: Final = """SELECT name, vartype, CASE WHEN source = 'session' THEN re
     sourcefile IS NOT NULL OR source = 'command line' FROM pg_settings
     WHERE sourcefile IS NOT NULL OR pending_restart OR source = 'command line' ORDER BY name"""
 """PostgreSQL leaves `pending_restart` set if a line is removed before it has taken effect."""
+_LOADED: Final = "SELECT pg_conf_load_time(), current_setting('fsync'), current_setting('full_page_writes')"
 
 
 class Upkeep:
@@ -39,6 +40,8 @@ class Upkeep:
         self._hba = Path()
         self._inspected_s = 0.0
         self._tried: object = None
+        self._loaded: object = None
+        self._limits: dict[str, int] = {}
 
     def work(self, addresses: Iterable[str], *, hands_off: bool = False) -> None:
         """Do one round. The server must be connected. `hands_off`: only look."""
@@ -63,18 +66,26 @@ class Upkeep:
 
     def _inspect(self) -> None:
         server = self._server
+        [[loaded, fsync, pages]] = server.query(_LOADED)
+        # The values in force change only with a reload. What waits for a restart also depends on the files.
+        if self._loaded != (server.connection, loaded):
+            self._inspect_loaded(loaded)
+        self.lowers = any(value < self._limits[name] for name, value in server.limits().items())
+        self.applied = checksum(server.given.settings)
+        values = {"fsync": fsync, "full_page_writes": pages}
+        self.unsynced = ", ".join(f"{name}=off" for name, value in values.items() if value == "off")
+
+    def _inspect_loaded(self, loaded: str) -> None:
+        server, self._loaded = self._server, None
         rows = [row for row in server.query(_SETTINGS) if not shared.OWN.fullmatch(row[0].lower())]
         # The agent empties restore_command for some starts. That is the default, and no difference between the copies.
         given = [row[:3] for row in rows if row[4] == "t" and (row[0], row[2]) != ("restore_command", "")]
         self.settings = {name: checksum(value) if kind == "string" else value for name, kind, value in given}
         self.pending = tuple(row[0] for row in rows if row[3] == "t")
         self._try_pending({row[0]: row[2] for row in rows if row[3] == "t"})
-        in_force = server.limits_in_force()
-        self.lowers = any(value < in_force[name] for name, value in server.limits().items())
-        self.applied = checksum(server.given.settings)
-        [[fsync, pages]] = server.query("SELECT current_setting('fsync'), current_setting('full_page_writes')")
-        values = {"fsync": fsync, "full_page_writes": pages}
-        self.unsynced = ", ".join(f"{name}=off" for name, value in values.items() if value == "off")
+        self._limits = server.limits_in_force()
+        if all(row[3:] == ["f", "t"] for row in rows):
+            self._loaded = server.connection, loaded
 
     def _try_pending(self, in_force: dict[str, str]) -> None:
         """Try the settings that wait for a restart, whoever has written them."""

@@ -32,6 +32,7 @@ class Connection:
         """`patient`: leave the end of the login to `rows`, which then waits without a limit."""
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout_s)
+        self._unread = bytearray()
         try:
             self._socket.connect(path)
             body = "".join(f"{name}\0{value}\0" for name, value in settings.items()).encode() + b"\0"
@@ -53,7 +54,7 @@ class Connection:
         self._socket.sendall(struct.pack("!ci", b"Q", len(body) + 4) + body)
 
     def has_answered(self, within_s: float = 0) -> bool:
-        return bool(readable([self._socket.fileno()], within_s))
+        return bool(self._unread or readable([self._socket.fileno()], within_s))
 
     def rows(self) -> list[list[str]]:
         """Return the rows of all statements that were sent. NULL is an empty text."""
@@ -82,11 +83,12 @@ class Connection:
         self._socket.close()
 
     def _read(self, count: int) -> bytes:
-        data = b""
-        while len(data) < count:
-            if not (more := self._socket.recv(min(count - len(data), 1 << 16))):
+        while len(self._unread) < count:
+            if not (more := self._socket.recv(1 << 16)):
                 raise ConnectionResetError("PostgreSQL has closed the connection")
-            data += more
+            self._unread += more
+        data = bytes(self._unread[:count])
+        del self._unread[:count]
         return data
 
 

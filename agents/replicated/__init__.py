@@ -9,7 +9,8 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `facts` | what a node notes on its disk, tells the others, and sees of its copy |
 | `rules` | the safety protocol (sans-I/O). Read this first |
 | `pace` | finds the standbys that keep up (sans-I/O) |
-| `actions`, `given`, `verdict` | the OCF actions |
+| `actions`, `given` | the OCF actions. They read `agents.verdict` |
+| `loop`, `clock`, `evidence` | the loop of every keeper, its time, and the reasons in its log |
 | `keeping`, `background`, `election` | the keeper's loop, its repairs, and the votes for a promotion |
 | `promotion` | the order of a promotion, and of giving it back |
 | `aside`, `complaints` | the place for former data and the room for a copy; the first error of a tool |

@@ -108,6 +108,9 @@ def privileged() -> AbstractContextManager[None]:
 @contextmanager
 def _effective(uid: int, gid: int) -> Iterator[None]:
     before = os.geteuid(), os.getegid()
+    if before == (uid, gid):  # The C library wakes each thread of the process for each change (nptl(7)).
+        yield
+        return
     _become(uid, gid)
     try:
         yield

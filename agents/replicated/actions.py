@@ -17,7 +17,7 @@ from contextlib import chdir, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
-from agents.replicated import verdict
+from agents import verdict
 from agents.replicated.given import Given
 from agents.sdk import AgentFailure, Daemon, NotInstalled, State
 

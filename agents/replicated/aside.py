@@ -132,4 +132,4 @@ def _device(place: Path) -> int:
 
 
 def _existing(place: Path) -> Path:
-    return next(each for each in (place, *place.parents) if each.exists())
+    return place if place.exists() else next(each for each in place.parents if each.exists())

@@ -10,6 +10,7 @@ import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
@@ -71,7 +72,7 @@ class View(NamedTuple):
 
     `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
     `maintenance`: the cluster leaves the database alone on this node. `void`: the CIB has no record, or one from before
-    the resource was removed.
+    the resource was removed. `values`: the transient attributes of each node that have the resource in their name.
     """
 
     nodes: tuple[str, ...]
@@ -84,6 +85,7 @@ class View(NamedTuple):
     restored: frozenset[str] = frozenset()
     maintenance: bool = False
     void: bool = False
+    values: Mapping[str, Mapping[str, str]] = {}
 
 
 class Cluster:
@@ -97,12 +99,12 @@ class Cluster:
         self._report = f"{given.instance}-report"
         self._maintenance = ("", 0.0), False
         self._links, self._links_due_s = links.Links(), 0.0
+        self._known_hosts: links.Hosts | None = None
 
     def view(self) -> View:
-        membership = self._call("membership")
-        # The reports come first, so that none is newer than an intact CIB.
-        values = self._call("attribute.query", lifetime="reboot", held=True)["values"]
-        text, version = self._stored()
+        answer, self._known_hosts = self._everything(), None
+        membership, values, version = answer["membership"], answer["values"], answer["version"]
+        text = _value_in(answer["xml"], self._set, self._property)
         name = record.TAKE_OVER.format(self._given.instance)
         restored = frozenset(node for node in membership["group"] if values.get(node, {}).get(name) == record.RESTORE)
         stored, doubtful = record.parse(text), record.DOUBTFUL in text.split()
@@ -111,7 +113,19 @@ class Cluster:
         own = values.get(self._given.node, {})
         view = View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
         void = stored is None or record.VOID in text.split()
-        return view._replace(maintenance=self._is_in_maintenance(version), void=void)
+        return view._replace(maintenance=self._is_in_maintenance(version), void=void, values=values)
+
+    def _everything(self) -> Any:
+        """Return the answer to `keeper.view`."""
+        try:
+            with privileged():
+                return self._client.call("keeper.view", resource=self._given.instance)
+        except ApiError as error:
+            if error.code != errors.UNKNOWN_METHOD:
+                raise NotNow(error.message) from None
+        # The daemon is older than 0.5.0. The reports come before the CIB, so that none is newer than an intact one.
+        membership, attributes = self._call("membership"), self._call("attribute.query", lifetime="reboot", held=True)
+        return {"membership": membership, **attributes, **self._call("cib.query", scope="crm_config")}
 
     def _is_in_maintenance(self, version: str) -> bool:
         occasion = version.rpartition(".")[0], time.monotonic() // RULES_S
@@ -148,9 +162,16 @@ class Cluster:
         return self._links.cut(self._hosts())
 
     def _hosts(self) -> links.Hosts:
-        with privileged():
-            resolved = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())
-        return links.hosts_in(resolved) | {node: {-1: each} for node, each in self._given.given_addresses.items()}
+        """Return the addresses as they were at the last `view`, which every round begins with."""
+        if self._known_hosts is None:
+            with privileged():
+                found = _hosts_in(self._resolved.read_bytes())
+            self._known_hosts = found | {node: {-1: each} for node, each in self._given.given_addresses.items()}
+        return self._known_hosts
+
+    @cached_property
+    def _resolved(self) -> Path:
+        return Path(self._client.path).with_name("resolved.json")
 
     def succeed(self, last: Record | None, new: Record, view: View) -> None:
         """Store the successor of the newest record that this node knows, if it keeps the invariant."""
@@ -218,8 +239,7 @@ class Cluster:
 
     def _stored(self) -> tuple[str, str]:
         answer = self._call("cib.query", scope="crm_config")
-        pair = ElementTree.fromstring(answer["xml"]).find(f"*[@id='{self._set}']/nvpair[@name='{self._property}']")
-        return "" if pair is None else pair.get("value", ""), answer["version"]
+        return _value_in(answer["xml"], self._set, self._property), answer["version"]
 
     def _bound(self) -> str:
         """Return the id of the present membership, if a change binds all nodes."""
@@ -246,6 +266,17 @@ class Cluster:
             if error.code == errors.UNSAVED:
                 raise Unsaved(error.message, error.details) from None
             raise NotNow(error.message) from None
+
+
+@lru_cache(maxsize=1)
+def _value_in(properties: str, holder: str, name: str) -> str:
+    pair = ElementTree.fromstring(properties).find(f"*[@id='{holder}']/nvpair[@name='{name}']")
+    return "" if pair is None else pair.get("value", "")
+
+
+@lru_cache(maxsize=1)
+def _hosts_in(resolved: bytes) -> links.Hosts:
+    return links.hosts_in(json.loads(resolved))
 
 
 def _nodes(membership: Any) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from enum import StrEnum
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from agents.replicated import record
@@ -19,6 +20,8 @@ class Position(NamedTuple):
 
 
 NOWHERE: Final = Position(0, 0)
+PARSED: Final = 16
+"""So many reports are kept as values. Most rounds get the same texts as the one before."""
 
 
 class Hold(StrEnum):
@@ -220,6 +223,7 @@ def parse_notes(text: str) -> Notes | None:
         return None
 
 
+@lru_cache(maxsize=PARSED)
 def parse_report(text: str) -> Report | None:
     """Return the report in a text; None if it is none."""
     try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar
 
@@ -24,9 +25,18 @@ class Given(Agent):
     def __init__(self) -> None:
         super().__init__()
         self.instance = self.instance.partition(":")[0]
+        self._files: dict[str, Path] = {}
 
     def file(self, name: str) -> Path:
-        return super().file(name).with_name(f"{self.product}-{self.instance}.{name}")
+        if name not in self._files:
+            self._files[name] = super().file(name).with_name(f"{self.product}-{self.instance}.{name}")
+        return self._files[name]
+
+    def keep_values(self) -> None:
+        """Parse each parameter now, and never again. A keeper reads them in each round, and never gets new ones."""
+        for each in self.parameters():
+            with suppress(Misconfigured):  # Its first use says so.
+                setattr(self, each.name, getattr(self, each.name))
 
     @property
     def log_path(self) -> Path:

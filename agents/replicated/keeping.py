@@ -11,7 +11,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from agents.replicated import evidence, rules, verdict, void
+from agents import verdict
+from agents.replicated import evidence, rules, void
 from agents.replicated.account import privileged, urgent
 from agents.replicated.clock import Clock
 from agents.replicated.cluster import Cluster, NotNow, Replaying, View
@@ -21,8 +22,8 @@ from agents.replicated.given import Given
 from agents.replicated.loop import BUSY_S, CALM_S, Loop
 from agents.replicated.record import COPY_ANEW, RESTORE, TAKE_OVER, Condition
 from agents.replicated.rules import Knowledge
-from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, Misconfigured, State
+from agents.verdict import Verdict
 
 if TYPE_CHECKING:
     from _typeshed import HasFileno

@@ -2,6 +2,7 @@
 
 Theory of operation. A file says that the check is started. It has the time of the last answer, and the number of
 failures since. Each monitor asks only once, because the recovery of a crashed unit waits for a running monitor.
+The daemon asks a URL itself, and starts this agent only after a failure (`agents.own_monitors`).
 
 A restart by a person excuses failures for `warmup`. A loop of restarts must not, so the file also lists the starts of
 units since the last answer.
@@ -22,7 +23,7 @@ from contextlib import suppress
 from typing import ClassVar, Final
 
 from agents import unit_parts
-from agents.health_check import TIMEOUT_S, is_maintenance_page, problem, url_of
+from agents.health_check import FOUND, TIMEOUT_S, is_maintenance_page, problem, record, url_of
 from agents.maintenance_page import PAGE_ATTRIBUTE
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
@@ -87,7 +88,7 @@ class ServiceCheck(Agent):
         if self.ocf_action in ("start", "stop"):
             return State.RUNNING
         answered, failures, *known = self.file("state").read_text(encoding="ascii").split()
-        if not (found := problem(self.check, self.answer_timeout)):
+        if not (found := self._problem()):
             self._record(time.monotonic(), 0)
             self._end_page()
             return State.RUNNING
@@ -105,6 +106,13 @@ class ServiceCheck(Agent):
         if not excused and int(failures) + 1 >= self.fall:
             raise self._failure(found, since)
         return State.RUNNING
+
+    def _problem(self) -> str:
+        if FOUND not in os.environ:
+            return problem(self.check, self.answer_timeout)
+        import json
+
+        return str(json.loads(os.environ[FOUND]))
 
     def _awaits_end_of_page(self) -> bool:
         """Report a maintenance page, and return whether it still has time."""
@@ -174,10 +182,7 @@ class ServiceCheck(Agent):
         return AgentFailure(f"{self.check}: {found}")
 
     def _record(self, answered: float, failures: int, starts: Iterable[str] = ()) -> None:
-        new = self.file("new")
-        new.parent.mkdir(parents=True, exist_ok=True)
-        new.write_text(f"{answered} {failures} {' '.join(starts)}\n", encoding="ascii")
-        new.replace(self.file("state"))
+        record(self.file("state"), answered, failures, starts)
 
 
 def _time(unit: Mapping[str, str], timestamp: str) -> float:

@@ -17,7 +17,8 @@ import socket
 import ssl
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -41,6 +42,8 @@ MAX_HEADER_BYTES: Final = 256 * 1024
 """Maximum size of a header. Browsers also send the cookies of other sites in the domain."""
 GRACE_S: Final = 1.0
 """Time in seconds for requests that are running when the console stops."""
+RENEW_S: Final = 3600.0
+"""Time in seconds between two looks for a new certificate."""
 _log = logging.getLogger("vigil.console")
 
 
@@ -72,14 +75,18 @@ async def serve(options: argparse.Namespace) -> None:
     gc.freeze()  # what is loaded now stays, so that later collections need not look at it
     if options.socket:
         await web.UnixSite(runner, options.socket).start()
+    renewing = []
     if options.listen:
-        context = certificate(options.certificate, answer["credentials"])
-        await web.SockSite(runner, listener(host, port), ssl_context=context).start()
+        https = Https(options.certificate, answer["credentials"])
+        await web.SockSite(runner, listener(host, port), ssl_context=https.context).start()
+        renewing.append(asyncio.create_task(https.keep(partial(daemon.start, names, url))))
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     _log.warning("serving browsers at %s", url)
     await stop.wait()
+    for task in renewing:
+        task.cancel()
     await runner.cleanup()
 
 
@@ -91,6 +98,35 @@ def listener(host: str, port: int) -> socket.socket:
         return socket.create_server(("", port), family=family, dualstack_ipv6=both, backlog=BACKLOG)
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     return socket.create_server((host, port), family=family, backlog=BACKLOG)
+
+
+class Https:
+    """The TLS settings of a console that runs for years. Each new connection gets the latest good certificate."""
+
+    def __init__(self, path: str, made: str) -> None:
+        """Raise OSError for a wrong file."""
+        self._path, self._problem = path, ""
+        # A failed load spoils a context. So each certificate gets a new one, to which the handshake turns.
+        self.context = self._latest = certificate(path, made)
+        self.context.sni_callback = self._on_hello
+
+    def _on_hello(self, connection: ssl.SSLObject | ssl.SSLSocket, *_: object) -> None:
+        connection.context = self._latest
+
+    async def keep(self, ask: Callable[[], Awaitable[dict[str, Any]]]) -> None:
+        while True:
+            await asyncio.sleep(RENEW_S)
+            await self.renew(ask)
+
+    async def renew(self, ask: Callable[[], Awaitable[dict[str, Any]]]) -> None:
+        """Read the site's file again, or ask the daemon, which decides whether a new certificate is due."""
+        try:
+            made = "" if self._path else (await ask())["credentials"]
+            self._latest, self._problem = await asyncio.to_thread(certificate, self._path, made), ""
+        except (ApiError, OSError) as error:
+            if str(error) != self._problem:
+                _log.warning("the certificate stays as it is: %s", error)
+            self._problem = str(error)
 
 
 def certificate(path: str, made: str) -> ssl.SSLContext:

@@ -34,8 +34,10 @@ T = TypeVar("T")
 TICK_S: Final = 2.0
 JOINING_S: Final = 0.1
 """Time between two looks while the members synchronise. No event tells the end of that."""
-SAVE_MS: Final = 10_000
-"""Time between two writes without a change. After a power cut of all nodes, about so much earlier time is unknown."""
+SAVE_MS: Final = 300_000
+"""Time between two writes without a change. After a power cut of all nodes, up to so much earlier time is unknown."""
+RULES_MS: Final = 10_000
+"""Time between two looks at the rules about the time, which may begin or end a maintenance."""
 SAVE_MS_PER_SERVICE: Final = 20
 """Large clusters write less often."""
 FETCH_PAUSE_MS: Final = 30_000
@@ -193,14 +195,16 @@ class Recorder:
             self._refused = False
 
     async def _keep(self) -> None:
-        saved_ms = clock.now_ms()
+        saved_ms = ruled_ms = clock.now_ms()
         while True:
             await asyncio.sleep(TICK_S)
             least_ms = SAVE_MS_PER_SERVICE * len(self._lookout.recorded)
+            if clock.now_ms() - ruled_ms >= max(least_ms, RULES_MS):
+                ruled_ms = clock.now_ms()
+                self._lookout.on_time()
             if clock.now_ms() - saved_ms >= max(least_ms, 0 if self._lookout.news else SAVE_MS):
                 self._unfetched |= self._lookout.news
                 self._lookout.news, saved_ms = False, clock.now_ms()
-                self._lookout.on_time()
                 await self._save()
 
     # --- other members, and clients ----------------------------------------------------------------------------------

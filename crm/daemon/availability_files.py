@@ -1,6 +1,6 @@
 """Stores the availability record of this node. The methods wait for the disk, so a thread calls them, one at a time.
 
-Theory of operation. New pieces go to one small file, which is replaced every few seconds. From time to time they move
+Theory of operation. New pieces go to one small file, which is replaced after each change. From time to time they move
 to the files of their days. A crash in between leaves them in both places, which a merge does not mind.
 """
 

@@ -17,12 +17,12 @@ from typing import Final
 from agents.conditions import client
 from agents.conditions.check import Check, Result, Topic, lacks_network
 from agents.conditions.port_probe import MAX_TRIED, knock
+from agents.loose_thread import in_loose_thread
 from crm.conditions.asking import FIRST_RANDOM_PORT, Asking, askers
 from crm.conditions.firewalls import Door, Firewalls
 from crm.daemon import clock
 from crm.daemon.availability import Recorder
 from crm.daemon.node import Node
-from crm.daemon.own_thread import in_loose_thread
 from messaging.durable import write_atomically
 
 EAGER: Final = 6

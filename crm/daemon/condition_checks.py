@@ -22,6 +22,7 @@ from lxml import etree
 from agents.conditions import holders, notes, room, routes
 from agents.conditions.check import Check, Result, Topic, stamps
 from agents.environment import base_environment
+from agents.loose_thread import in_loose_thread
 from agents.paths import AgentPaths
 from agents.process import run_process
 from crm.api.errors import BAD_REQUEST, ApiError
@@ -35,7 +36,7 @@ from crm.daemon.availability import Recorder
 from crm.daemon.client_checks import ClientChecks
 from crm.daemon.clock import now_ms
 from crm.daemon.node import Node
-from crm.daemon.own_thread import in_loose_thread, in_own_thread
+from crm.daemon.own_thread import in_own_thread
 from crm.daemon.tasks import Tasks
 
 PULSE_MS: Final = 2500

@@ -13,7 +13,7 @@ from typing import Final
 from messaging.durable import write_atomically
 
 RENEW_S: Final = 180 * 86400
-"""Age at which the next start of the console gets a new certificate. The old one is valid for 800 days."""
+"""Age at which the console gets a new certificate. The old one is valid for 800 days."""
 _FILE: Final = "console/certificate.json"
 
 

@@ -136,6 +136,13 @@ def membership(node: Node) -> dict[str, Any]:
     }
 
 
+def group_membership(node: Node) -> dict[str, Any]:
+    """Return `membership` with the id of the view, and the members whose crm takes part."""
+    view = node.controller.view
+    group = [] if view is None else [member.name for member in view.members if member.node_id in view.group]
+    return {**membership(node), "view": None if view is None else str(view.view_id), "group": group}
+
+
 def _view(view: View) -> dict[str, Any]:
     return {
         "id": str(view.view_id),

@@ -97,8 +97,7 @@ class Node:
         variables = {f"OCF_RESKEY_{name}": str(value) for name, value in values.items()}
         with mock.patch.dict(os.environ, variables, OCF_RESOURCE_INSTANCE="db"):
             given = kind()
-            for each in given.parameters():
-                setattr(given, each.name, getattr(given, each.name))
+            given.keep_values()
         given.file = lambda name: self.home / name
         return given
 

@@ -22,6 +22,7 @@ from crm.daemon.methods.fence_trials import TrialMethods
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.files import FileMethods
 from crm.daemon.methods.gateway import GatewayMethods
+from crm.daemon.methods.keepers import KeeperMethods
 from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
 from crm.daemon.methods.network import NetworkMethods
 from crm.daemon.methods.nodes import NodesMethods
@@ -59,6 +60,7 @@ def register(node: Node) -> None:
         "cib.version": cib.version,
         "status": cluster.status,
         "membership": cluster.membership,
+        "keeper.view": KeeperMethods(node).view,
         "events.recent": cluster.events_recent,
         "node.ping": cluster.ping,
         "files.list": files.show,

@@ -45,8 +45,8 @@ class CibMethods(NodeMethods):
             raise ApiError(errors.PERMISSION_DENIED, text)
         scope = call.text("scope", "") or ""
         if xpath or visitor.restricted or scope not in ("", "cib", xml.STATUS):
-            return _answer(visitor.readable(), scope, xpath)
-        return await self.node.cib.reader.read(lambda document: _answer(document, scope, ""))
+            return answer_to(visitor.readable(), scope, xpath)
+        return await self.node.cib.reader.read(lambda document: answer_to(document, scope, ""))
 
     async def apply(self, call: Call) -> dict[str, Any]:
         call.only(
@@ -131,7 +131,7 @@ def _told(item: ReportItem) -> ErrorItem:
     return ErrorItem(str(item.severity), item.code, item.element, item.message, item.attribute)
 
 
-def _answer(document: etree._Element, scope: str, xpath: str) -> dict[str, Any]:
+def answer_to(document: etree._Element, scope: str, xpath: str) -> dict[str, Any]:
     """Return the answer to a query. Raise ApiError if it selects nothing."""
     found = operations.query_text(document, scope, xpath)
     if isinstance(found, Refusal):

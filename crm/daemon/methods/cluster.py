@@ -9,7 +9,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.daemon.methods.base import NodeMethods
-from crm.daemon.overview import membership, overview
+from crm.daemon.overview import group_membership, overview
 from crm.version import VERSION
 from messaging.client import QueryFailed
 
@@ -52,9 +52,7 @@ class ClusterMethods(NodeMethods):
     async def membership(self, call: Call) -> dict[str, Any]:
         """Return the membership as this node knows it, without asking others. Tools that agents call use it."""
         call.only()
-        view = self.node.controller.view
-        group = [] if view is None else [member.name for member in view.members if member.node_id in view.group]
-        return {**membership(self.node), "view": None if view is None else str(view.view_id), "group": group}
+        return group_membership(self.node)
 
     async def _dc_description(self) -> dict[str, Any] | None:
         """Return the DC's description of itself; None without a DC, or when it does not answer within a second."""

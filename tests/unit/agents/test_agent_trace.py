@@ -6,10 +6,9 @@ import asyncio
 import stat
 from pathlib import Path
 
-from agents import trace
+from agents import trace, verdict
 from agents.ledger import Ledger
 from agents.paths import AgentPaths
-from agents.replicated import verdict
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, Operation, OperationResult
 

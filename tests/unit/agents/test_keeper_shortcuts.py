@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from agents import verdict
 from agents.paths import HERE, SHIPPED_OCF
-from agents.replicated import verdict
 from agents.replicated.actions import SHARE
-from agents.replicated.verdict import Verdict
+from agents.verdict import Verdict
 
 pytestmark = pytest.mark.needs("cc")
 

@@ -5,15 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from agents.replicated import facts, keeping, rules, sight, verdict
+from agents import verdict
+from agents.replicated import facts, keeping, rules, sight
 from agents.replicated.cluster import NotNow, Replaying, View
 from agents.replicated.facts import NOWHERE, Copy, Notes, Past, Position, Report, Surplus
 from agents.replicated.files import Notebook
 from agents.replicated.promotion import Promoting
 from agents.replicated.record import Record
 from agents.replicated.rules import Do, Knowledge, Store, WaitFor
-from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, State
+from agents.verdict import Verdict
 
 PAIR = Record("db", 7, 3, "n1", ("n2",), True)
 ALONE = Record("db", 7, 4, "n2", (), True)

@@ -1,6 +1,7 @@
-"""Defines the file in which the keeper says how its server is. A monitor only reads it, also in `keeper.sh`.
+"""Defines the file in which the keeper says how its server is. A monitor only reads it.
 
-Its one line has the exit code, the keeper's process id, the uptime at which the verdict expires, and the reason.
+`keeper.sh` reads it, too. Its one line has the exit code, the keeper's process id, the uptime at which the verdict
+expires, and the reason.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Final, NamedTuple
 
 SLACK: Final = 0.1
 """A verdict lasts longer by this part of its time, so that most rounds need not write it."""
+_UPTIME: Final = Path("/proc/uptime")
 
 
 class Verdict(NamedTuple):
@@ -35,13 +37,24 @@ def read(path: Path, keeper: int | None) -> Verdict | None:
     return verdict if _uptime_s() < until_s else None
 
 
+def of_living(path: Path) -> Verdict | None:
+    """Return the verdict of any keeper whose process exists; None if there is none, or if it has expired."""
+    verdict, pid, until_s = _fields(path)
+    return verdict if _uptime_s() < until_s and Path(f"/proc/{pid}").exists() else None
+
+
 def _parsed(path: Path, keeper: int | None) -> tuple[Verdict | None, int]:
+    verdict, pid, until_s = _fields(path)
+    return verdict if pid == keeper else None, until_s
+
+
+def _fields(path: Path) -> tuple[Verdict | None, int, int]:
     try:
         code, pid, until_s, reason = path.read_text(encoding="utf-8").split(" ", 3)
-        return Verdict(int(code), reason.strip()) if int(pid) == keeper else None, int(until_s)
+        return Verdict(int(code), reason.strip()), int(pid), int(until_s)
     except (OSError, ValueError):
-        return None, 0
+        return None, 0, 0
 
 
 def _uptime_s() -> float:
-    return float(Path("/proc/uptime").read_bytes().split()[0])
+    return float(_UPTIME.read_bytes().split()[0])

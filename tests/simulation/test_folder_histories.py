@@ -1,0 +1,84 @@
+"""The real keeper of folders keeps its promises in seeded histories of three nodes, which find planted faults."""
+
+from collections import Counter
+
+import pytest
+from folder_world import Broken, live
+
+from agents.folders import rules
+from agents.folders.keeper import Keeper
+from agents.folders.rules import Health, Work
+from agents.folders.words import Condition
+
+SEEDS = range(20)
+MORE_SEEDS = range(100, 400)
+
+
+def test_histories_keep_all_promises_and_have_something_to_check():
+    counts = sum((live(seed).counts for seed in SEEDS), Counter())
+    assert min(counts["promotion"] - len(SEEDS), counts["planned move"], counts["by hand"]) >= len(SEEDS) // 2
+
+
+@pytest.mark.long
+@pytest.mark.extended
+def test_many_histories_keep_all_promises():
+    assert all(live(seed).is_whole() for seed in MORE_SEEDS)
+
+
+def with_rule(name, change):
+    """Return a fault that changes the calls of a rule. `change` gets the real rule and its arguments."""
+    real = getattr(rules, name)
+    return [(rules, name, lambda *given, **named: change(real, *given, **named))]
+
+
+def without_lag(real, named, spares, running, max_lag_s, end):
+    return real(named, spares, running, 1e9, end)
+
+
+def without_end(real, named, spares, running, max_lag_s, end):
+    return real(named, spares, running, max_lag_s, None)
+
+
+def without_work(real, *given):
+    return real(*given)._replace(work=Work.NONE)
+
+
+def without_losses(real, *given):
+    found = real(*given)
+    return found._replace(health=Health.SOUND) if found.health is Health.OLD else found
+
+
+def without_record(real, *given):
+    return Condition.ENTITLED if (found := real(*given)) is Condition.BEHIND else found
+
+
+def nobody(*_):
+    return []
+
+
+PLANTED = {
+    "a spare that lags stays in the record": (4, "safe files", with_rule("standbys", without_lag)),
+    "a demotion keeps a spare without the last files": (11, "safe files", with_rule("standbys", without_end)),
+    "an emptied disk counts as sound": (8, "safe files", with_rule("judge", without_losses)),
+    "work by hand is overlooked": (15, "work by hand", with_rule("judge", without_work)),
+    "a spare outside the record gets a score": (0, "invariant", with_rule("condition", without_record)),
+    "an older spare serves": (2, "newest copy", with_rule("givers", nobody) + with_rule("rivals", nobody)),
+    "a promotion stores no record": (0, "record", [(Keeper, "_store", lambda *_: None)]),
+}
+"""The seed at which the search begins only saves time. A change of the keeper can alter its course."""
+
+
+def broken_promise(seed):
+    try:
+        live(seed)
+    except Broken as error:
+        return error.args[0]
+    return None
+
+
+@pytest.mark.parametrize("name", PLANTED)
+def test_the_histories_find_a_planted_fault(monkeypatch, name):
+    first, promise, fault = PLANTED[name]
+    for each in fault:
+        monkeypatch.setattr(*each)
+    assert promise in map(broken_promise, range(first, first + 100))
