@@ -3,7 +3,7 @@
 
 Usage, as root: python benchmarks/ageing.py [--events 20000]
 
-The site is that of quiet_site.py. Each cycle has 8 edits, 2 failures and 10 connections, and writes a mirrored file. It
+The site is that of quiet_site.py. Each cycle has 8 edits, 2 failures and 30 connections, and writes a mirrored file. It
 makes two resources with names that were never used, lets them fail, and deletes them. So whatever is kept for each name
 shows. Memory is the anonymous memory of a process, which other processes do not change. The exit code is 1 if a process
 has restarted, or has grown by more than 2 MiB in the second half.
@@ -26,10 +26,10 @@ from crm.api.client import Client
 from crm.lab import cluster
 from crm.lab.layout import Lab
 
-EVENTS_IN_A_CYCLE = 20
-LOOKS = 8
+EVENTS_IN_A_CYCLE = 40
+LOOKS = 10
 MAX_GROWTH_MIB = 2.0
-REST_S = 5
+REST_S = 3
 """The daemons return free memory a moment after their work."""
 WAIT_MS = 120_000
 QUESTIONS = ("status", "cib.query", "events.recent", "metrics", "attribute.query")
@@ -51,7 +51,7 @@ def cycle(lab: Lab, client: Client, number: int) -> None:
     for name, node in places.items():
         client.call("resource.fail", resource=name, node=node)
     for node in lab.nodes:
-        for question in QUESTIONS:
+        for question in QUESTIONS * 3:
             with cluster.api(lab, node) as asking:
                 asking.call(question)
     client.call("wait", timeout_ms=WAIT_MS)
@@ -90,11 +90,6 @@ def main() -> int:
                 sizes = " ".join(f"{size:.1f}" for size, _ in looks[-1].values())
                 print(f"{time.strftime('%T')} {(part + 1) * cycles * EVENTS_IN_A_CYCLE} events: {sizes}", flush=True)
             print(f"findings: {', '.join(findings(lab)) or 'none'}")
-            print(
-                cluster.run(
-                    lab, "n1", ["sh", "-c", "du -sk /var/lib/vigil/* /run/vigil"], text=True, capture_output=True
-                ).stdout
-            )
     finally:
         shutil.rmtree(home, ignore_errors=True)
     failed = False

@@ -53,6 +53,11 @@ class Gaps:
 
     def see(self, part: str, sighting: Sighting, now_ms: int) -> None:
         evidence, why, loss = sighting
+        if evidence is Evidence.DELETED:
+            self.forget([part])
+            self._up.discard(part)
+            self._faults.pop(part, None)
+            return
         gap, was_up = next(iter(self.of([part], now_ms)), None), part in self._up
         if evidence.state is State.UP:
             self._up.add(part)

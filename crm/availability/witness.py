@@ -76,6 +76,8 @@ class Witness:
         """End the record of a service that is not configured any more."""
         self._close(service)
         self._losses.pop(service, None)
+        if self._seen is not None:
+            self._seen(service, Sighting(Evidence.DELETED))
         self._closed.append(Piece(service, self._now_ms, self._now_ms + 1, Evidence.DELETED))
 
     def add(self, pieces: Iterable[Piece]) -> None:

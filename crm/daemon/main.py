@@ -72,7 +72,7 @@ def main(argv: list[str] | None = None) -> int:
             loop.add_signal_handler(number, node.on_stop_signal)
         loop.add_signal_handler(signal.SIGHUP, lambda: None)  # not SIG_IGN, which the agents would inherit
         register(node)
-        heap = Heap()
+        heap = Heap(collects=True)
         node.journal.listeners.append(lambda record: heap.worked() if record["event"] in _BURSTS else None)
         commands = asyncio.create_task(serve_commands(settings.run_dir))
         releases = asyncio.create_task(node.releases.remember())

@@ -37,6 +37,8 @@ from crm.controller.status.updates import (
     Update,
 )
 
+MAX_FORGOTTEN: Final = 100
+"""After so many deleted histories, or half of all, the index of histories begins anew."""
 PLACE_DEPTH: Final = 5
 """Number of elements around the history of a resource."""
 
@@ -57,14 +59,16 @@ class Applier:
     def __init__(self) -> None:
         self._document: etree._Element | None = None
         self._resources: dict[tuple[str, str], etree._Element] = {}
+        self._forgotten = 0
+        """Number of deleted histories that `_resources` may still keep alive."""
         self._read: set[str] = set()
         """Ids of nodes whose histories have all been read during the present call."""
         self._complete: dict[str, tuple[etree._Element, etree._Element | None]] = {}
         """By node id: its `<lrm_resources>` and the last history there, if all of its histories are in `_resources`."""
 
     def __call__(self, document: etree._Element, updates: Iterable[Update]) -> list[Update]:
-        if document is not self._document:
-            self._document = document
+        if document is not self._document or self._forgotten > max(MAX_FORGOTTEN, len(self._resources) // 2):
+            self._document, self._forgotten = document, 0
             self._resources.clear()
             self._complete.clear()
         self._read.clear()
@@ -87,6 +91,7 @@ class Applier:
                 self._apply(document, part)
             return True
         if isinstance(update, ForgetResource):
+            self._forgotten += 1
             return _forget(document, update, self._find)
         if isinstance(update, History | EraseNode):
             # It replaces the resources of this node. Those of other nodes stay, because 200 remote nodes may connect.

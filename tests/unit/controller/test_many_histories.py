@@ -172,3 +172,14 @@ def test_applying_only_the_differences_gives_the_same_histories(seed: int, monke
     changed = Applier()(partly, [update])
     assert result(partly) == result(whole), f"seed {seed}"
     assert bool(changed) == (result(partly) != before), f"seed {seed}"
+
+
+def test_the_histories_of_deleted_resources_are_not_kept_alive() -> None:
+    applier, kept = Applier(), document(3)
+    applier(kept, [result(1, "first", 0)])
+    first = lrm_resource(kept, "1", "first")
+    references = sys.getrefcount(first)
+    for name in ("first", *(f"job{number}" for number in range(200))):
+        assert applier(kept, [result(1, name, 7), ForgetResource("1", name)])
+    assert sys.getrefcount(first) < references
+    assert applier.history(kept, "1", "r0") is lrm_resource(kept, "1", "r0")

@@ -115,3 +115,21 @@ def test_databases_are_recognised(tmp_path: Path) -> None:
 )
 def test_only_a_source_from_before_the_boot_distrusts_its_last_files(notes, expected):
     assert rules.unflushed_since(notes, booted_s=1000) == expected
+
+
+@pytest.mark.parametrize(
+    ("other", "spare", "follows"),
+    [
+        (rules.Report(health="sound"), rules.Progress(0.5, 3), True),
+        (rules.Report(), rules.Progress(500, None), True),
+        (rules.Report(health="sound"), rules.Progress(5, 3), False),
+        (rules.Report(health="sound"), rules.Progress(0.5, None), False),
+        (rules.Report(health="edited", work="stray"), rules.Progress(0.5, 3), False),
+        (rules.Report(position=(1, 2, 1, 3)), rules.Progress(500, 3), False),
+        (None, rules.Progress(500, 3), False),
+    ],
+)
+def test_a_source_may_stop_noting_its_time_only_if_nobody_can_work_on_a_spare(
+    other: rules.Report | None, spare: rules.Progress, follows: bool
+) -> None:
+    assert rules.are_followers({"b": spare}, {"b": other} if other else {}) is follows
