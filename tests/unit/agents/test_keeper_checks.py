@@ -12,6 +12,8 @@ from agents.replicated.cluster import Breach, Cluster
 from agents.replicated.facts import Copy, Notes, Position, Report
 from agents.replicated.record import Record
 from agents.replicated.rules import Knowledge
+from crm.api import errors
+from crm.api.errors import ApiError
 
 LAST = Record("db", 7, 3, "n1", ("n2",), True)
 NEXT = LAST._replace(serial=4)
@@ -81,3 +83,24 @@ def test_no_keeper_has_a_time_besides_its_clock():
         imported = {alias.name for each in nodes if isinstance(each, ast.Import) for alias in each.names}
         imported |= {each.module for each in nodes if isinstance(each, ast.ImportFrom)}
         assert imported.isdisjoint({"time", "datetime"}), path
+
+
+def test_a_keeper_beside_an_older_daemon_gets_the_same_view():
+    pair = f'<set id="db_replication"><nvpair name="db-copies" value="{LAST.text()}"/></set>'
+    answers = {
+        "membership": {"nodes": [{"id": "1", "name": "n1"}, {"id": "2", "name": "n2"}], "group": ["n1"]},
+        "attribute.query": {"values": {"n1": {"master-db": "1001"}}},
+        "cib.query": {"xml": f"<crm_config>{pair}</crm_config>", "version": "0.5.1"},
+    }
+
+    def call(method, **_):
+        if method not in answers:
+            raise ApiError(errors.UNKNOWN_METHOD, method)
+        return answers[method]
+
+    cluster = Cluster(SimpleNamespace(node="n1", instance="db"), SimpleNamespace(call=call))
+    older = cluster.view()
+    whole = {"membership": answers["membership"], **answers["attribute.query"], **answers["cib.query"]}
+    answers = {"keeper.view": whole}
+    assert cluster.view() == older
+    assert (older.stored, older.present, older.own) == (LAST, {"n1"}, {"master-db": "1001"})
