@@ -21,14 +21,13 @@ import signal
 import statistics
 import sys
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
 
-import idle_site
 import recording
 from conftest import LabCluster, make_labs
 from data_faults import stores
@@ -47,7 +46,6 @@ TAKEOVER = Path(__file__).resolve().parents[1] / "docs/recipes/patroni.md"
 LEAST_THROUGHPUT = 0.97
 AS_OWNER = "cd /; runuser -u postgres --"
 INTERVAL_S = 0.02
-SETTLE_S = 30
 SERVES_S = 1.0
 """A measurement goes on for so long after the first acknowledgement, in case that writes stall again."""
 VIGIL_TIMERS = Timers()
@@ -283,30 +281,12 @@ def print_steps(lab: LabCluster, writes: list[recording.Write], old: str, began:
     print("\n".join(f"    {at - last:7.3f} {text}" for at, text in sorted(steps) if at > began))
 
 
-def idle(systems: list[Vigil | Patroni], seconds: float) -> int:
-    """Print the cost of all nodes of each system without clients. Return 1 if Vigil needs more than its peer."""
-    with resting(systems), ExitStack() as measuring:
-        time.sleep(SETTLE_S)
-        labs = [each.lab.lab for each in systems]
-        costs = [[measuring.enter_context(idle_site.measured(lab, node)) for node in lab.nodes] for lab in labs]
-        time.sleep(seconds)
-    totals = []
-    for system, nodes in zip(systems, costs, strict=True):
-        cpu_s, pss_mib = (sum(counters, Counter[str]()) for counters in list(zip(*nodes, strict=True))[:2])
-        for name in sorted({*cpu_s, *pss_mib}):
-            print(f"  {name:<26}{cpu_s[name] * 3600 / seconds:7.1f} s of CPU an hour {pss_mib[name]:7.1f} MiB")
-        totals.append((idle_site.own(cpu_s) * 3600 / seconds, idle_site.own(pss_mib)))
-        print(f"{type(system).__name__} without PostgreSQL: {totals[-1][0]:.0f} s an hour, {totals[-1][1]:.0f} MiB")
-    return int(any(ours > theirs for ours, theirs in zip(totals[0], totals[-1], strict=True)))
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--patroni", type=Path, help="Patroni's program; without it, only Vigil is measured")
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--pgbench", type=int, default=5, metavar="SECONDS", help="the time of each run")
     parser.add_argument("--steps", action="store_true", help="show where the time goes")
-    parser.add_argument("--idle", type=float, metavar="SECONDS", help="measure only the cost of the idle systems")
     busy.add_option(parser)
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -315,8 +295,6 @@ def main() -> int:
     with ExitStack() as labs:
         peer = labs.enter_context(patroni(options.patroni.absolute())) if options.patroni else None
         systems: list[Vigil | Patroni] = [labs.enter_context(vigil()), *filter(None, [peer])]
-        if options.idle:
-            return idle(systems, options.idle)
         gaps: dict[Vigil | Patroni, Gaps] = {system: defaultdict(list) for system in systems}
         with busy.loops(options.load):
             for event, system in itertools.product(EVENTS * options.rounds, systems):

@@ -34,7 +34,6 @@ DAY_S = 24 * 3600
 CALLS = ("fsync", "fdatasync", "syncfs")
 CHILDREN = "agents and checks"
 SERVER = "PostgreSQL itself"
-_COMMANDS = {"postgres": SERVER, "patroni": "patroni", "etcd": "etcd"}
 _PROGRAM = re.compile(r"-m\0((?!crm\.lab)(?:crm|agents|messaging)[\w.]*)\0|from (agents\.\w+\.keeper) import")
 
 
@@ -47,14 +46,14 @@ class Cost(NamedTuple):
 
 
 def programs(lab: Lab, node: str) -> dict[int, str]:
-    """Return the name of each process of Vigil, PostgreSQL, Patroni and etcd on a node."""
+    """Return the name of each process of Vigil and of PostgreSQL on a node."""
     found = {}
     for pid in ask(lab, "pids", node=node)["pids"]:
         with suppress(OSError):
             if match := _PROGRAM.search(Path(f"/proc/{pid}/cmdline").read_text()):
                 found[pid] = match[1] or match[2]
-            elif name := _COMMANDS.get(Path(f"/proc/{pid}/comm").read_text().strip()):
-                found[pid] = name
+            elif Path(f"/proc/{pid}/comm").read_text() == "postgres\n":
+                found[pid] = SERVER
     return found
 
 
