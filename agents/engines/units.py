@@ -21,8 +21,8 @@ from agents import unit_parts
 from agents.engines import naming
 from agents.engines.asking import Container, EngineError, Engines, has_tasks
 from agents.engines.naming import Named
+from agents.loose_thread import in_loose_thread
 from agents.process import run_process
-from agents.threads import in_loose_thread
 from agents.types import OcfCode, Operation, OperationResult
 
 READ_S: Final = 5

@@ -26,8 +26,8 @@ from typing import Final
 
 from agents import unit_parts
 from agents.conditions.obstacle import Obstacle, Unmet
+from agents.loose_thread import in_loose_thread
 from agents.process import run_process
-from agents.threads import in_loose_thread
 from agents.types import OcfCode, Operation, OperationResult
 from agents.upkeep.duty import Duty
 

@@ -8,9 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
 from agents import weight
-from agents.threads import in_loose_thread
-
-__all__ = ["in_loose_thread", "in_own_thread"]
 
 _Result = TypeVar("_Result")
 
