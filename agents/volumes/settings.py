@@ -10,7 +10,7 @@ from agents.volumes.facts import HOME, Room, Volume
 
 HANDLERS: Final = "/usr/lib/drbd"
 _RATES: Final = "resync-rate 20M; c-min-rate 20M; c-max-rate 200M; c-fill-target 1M;"
-"""By default, DRBD slows a resync down to 250 KiB/s while the application writes. The failover would be gone for days."""
+"""By default, DRBD slows a resync down to 250 KiB/s beside other writes. The failover could be gone for days."""
 _HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
 
 
