@@ -33,14 +33,6 @@ _STEP_BYTES: Final = 64 * MIB
 _UNFIT: Final = {7: "a loop device, which is gone after a boot", 147: "a device of DRBD"}
 
 
-def drbdadm(*words: str) -> str:
-    """Run drbdadm. Its errors quote the command that has failed, with the secret."""
-    try:
-        return run("drbdadm", *words)
-    except Obstacle as error:
-        raise Obstacle(re.sub(r"(shared-secret=)\S+", r"\1...", str(error))) from None
-
-
 def module_version(*options: str) -> int | None:
     """Return the major version of the module drbd. `options`: those of modinfo, for another kernel."""
     with suppress(OSError):
@@ -91,12 +83,12 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
     if record.stage == Stage.ZEROED:
         if not (kinds := signatures(volume.disk)):
             _need_empty(volume)
-            drbdadm("create-md", "--force", volume.resource)
+            run("drbdadm", "create-md", "--force", volume.resource)
             records.flush(Path(volume.disk))
         elif kinds != ["drbd"]:
             raise Obstacle(f"{volume.disk} has got a signature ({', '.join(kinds)})")
         records.save(replace(record, stage=Stage.MADE))
-    drbdadm("adjust", volume.resource)
+    run("drbdadm", "adjust", volume.resource)
     note_size(volume)
 
 
@@ -107,7 +99,7 @@ def pair(volume: Volume, secret: str, commands: str) -> None:
         raise Obstacle(f"it has another volume with the name {volume.name}")
     records.save(replace(record, volume=volume))
     _configure(volume, secret, commands)
-    drbdadm("adjust", volume.resource)
+    run("drbdadm", "adjust", volume.resource)
 
 
 def size_of(disk: str) -> int:
@@ -118,7 +110,7 @@ def size_of(disk: str) -> int:
 
 def note_size(volume: Volume) -> None:
     """Let DRBD remember where its metadata are. It finds them by that if the disk is larger after a boot."""
-    drbdadm("check-resize", volume.resource)
+    run("drbdadm", "check-resize", volume.resource)
     run("sync", "--file-system", "/var/lib/drbd")
 
 
@@ -137,12 +129,12 @@ def enlarge(volume: Volume, size_bytes: int) -> None:
 def join(volume: Volume) -> None:
     """Wait for the peer. Two new disks are full of zeros, so they need no first synchronisation."""
     deadline = time.monotonic() + CONNECT_S
-    while (states := drbdadm("dstate", volume.resource)) != "UpToDate/UpToDate":
-        link = drbdadm("cstate", volume.resource)
+    while (states := run("drbdadm", "dstate", volume.resource)) != "UpToDate/UpToDate":
+        link = run("drbdadm", "cstate", volume.resource)
         if time.monotonic() > deadline:
             raise Obstacle(f"DRBD does not get ready ({link}, {states}); dmesg says why")
         if (link, states) == ("Connected", "Inconsistent/Inconsistent"):
-            drbdadm("new-current-uuid", "--clear-bitmap", f"{volume.resource}/0")
+            run("drbdadm", "new-current-uuid", "--clear-bitmap", f"{volume.resource}/0")
         else:
             time.sleep(0.5)
 

@@ -49,7 +49,7 @@ def grow(order: Order, _: Tell) -> None:
     """Let DRBD and the mounted file system fill the enlarged disks."""
     volume = records.need(order.name).volume
     content.enter(order.name)
-    disks.drbdadm("resize", volume.resource)
+    run("drbdadm", "resize", volume.resource)
     deadline = time.monotonic() + RESIZE_S
     while with_metadata(_device_bytes(volume)) < order.size_bytes:
         if time.monotonic() > deadline:
@@ -62,7 +62,7 @@ def compare(order: Order, tell: Tell) -> None:
     """Let DRBD compare all blocks with the peer's. It counts those that differ as out of sync."""
     volume = records.need(order.name).volume
     if not _flow(volume).startswith("Verify"):
-        disks.drbdadm("--", "--start=0", "verify", volume.resource)
+        run("drbdadm", "--", "--start=0", "verify", volume.resource)
     while (flow := _flow(volume)).startswith("Verify"):
         tell("compared", int(_device_bytes(volume) * _compared_percent(volume) / 100))
         time.sleep(_LOOK_AGAIN_S)
@@ -74,7 +74,7 @@ def connect(order: Order) -> None:
     """Attach the disk, and connect to the peer, as far as that is not so."""
     volume = records.need(order.name).volume
     disks.provide(volume)
-    disks.drbdadm("adjust", volume.resource)
+    run("drbdadm", "adjust", volume.resource)
 
 
 def reconnect(order: Order, *options: str) -> None:
@@ -83,8 +83,8 @@ def reconnect(order: Order, *options: str) -> None:
     if "role:Primary" in _events(volume).partition("\n")[0]:
         raise Obstacle(f"it serves the volume {order.name}, so it keeps its data")
     with suppress(Obstacle):  # DRBD may have given up the connection.
-        disks.drbdadm("disconnect", volume.resource)
-    disks.drbdadm("connect", *options, volume.resource)
+        run("drbdadm", "disconnect", volume.resource)
+    run("drbdadm", "connect", *options, volume.resource)
 
 
 def _events(volume: Volume) -> str:

@@ -186,6 +186,8 @@ def test_a_job_tells_its_end_its_error_and_its_death(monkeypatch):
     monkeypatch.setattr(jobs, "PATIENCE_S", 200)
     assert (done := jobs.start("shop", silent)).ended and not done.error
     assert jobs.start("shop", fail).error == "the disk is full"
+    quoted = jobs.start("shop", lambda _: int("drbdsetup connect --shared-secret=573fc2ed5fe9 --verify-alg=sha256"))
+    assert "drbdsetup connect" in quoted.error and "573fc2ed5fe9" not in quoted.error
     monkeypatch.setattr(jobs, "PATIENCE_S", 0)
     assert not jobs.start("shop", lambda _: threading.Event().wait(200)).ended
     steps.perform("cancel", {"order": Order("shop").text()})
