@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from agents import known
@@ -19,6 +20,22 @@ ONLY_ON: Final = "{}-nodes"
 """Id of the constraint that keeps a service on some nodes."""
 LEAVING: Final = "{}-unprotect"
 """Id of the constraint that a primitive has during `crm unprotect`."""
+DATA_STOP: Final = "{}-data-stop"
+"""Id of the constraint that stops a service for the last changes of its data."""
+
+
+class Phase(StrEnum):
+    """How far a move of a service's data has come (`crm.protect.data.resources`). The values end the id of its pin."""
+
+    FILLING = "-data-source"
+    ADDING = "-data-adding"
+    RETURNED = "-data-returned"
+    GIVEN_UP = "-data-given-up"
+    SERVING = ""
+
+
+_TEMPORARY: Final = (DATA_STOP.format(""), Phase.FILLING, Phase.ADDING)
+"""The ends of the constraints that last only until `crm protect --data` has finished."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,12 +102,14 @@ def only_on(cib: _Element, name: str) -> _Element | None:
 
 
 def allowed(cib: _Element, name: str, nodes: Iterable[str], joining: Iterable[Service] = ()) -> list[str]:
-    """Return the nodes that are meant to run a service. A move or a ban by command is temporary, and does not count.
+    """Return the nodes that are meant to run a service.
 
+    A move, a ban by command, and the pin of an unfinished command are temporary, and do not count.
     `joining`: the resources that become part of it, with their constraints.
     """
     leaving = {LEAVING.format(each) for each in ids(cib.iterfind("configuration/resources//primitive"))}
-    hosts = Hosts(cib, leaving, planned=name)
+    pins = {each for each in ids(cib.iter("rsc_location")) if each.endswith(_TEMPORARY)}
+    hosts = Hosts(cib, leaving | pins, planned=name)
     for each in joining:
         nodes = hosts.of(each.name, nodes)
     return hosts.of(name, nodes)

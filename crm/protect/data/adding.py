@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING
 
 from crm.protect.data import choices, moving, nodes, resources
 from crm.protect.data.moving import Move
-from crm.protect.data.resources import Parts, Phase
+from crm.protect.data.resources import Parts
+from crm.protect.service import Phase
 from crm.protect.work import refusal
 from crm.verbs.replication import size_text
 from crm.verbs.resources import state_in

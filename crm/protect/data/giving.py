@@ -31,10 +31,10 @@ from crm.editing.review.dependencies import Dependencies
 from crm.protect import obstacles
 from crm.protect.data import choices, moving, nodes, resources, subject
 from crm.protect.data.moving import Move, committing
-from crm.protect.data.resources import Parts, Phase
+from crm.protect.data.resources import Parts
 from crm.protect.guests import giving
 from crm.protect.guests.resources import guests
-from crm.protect.service import Service, services
+from crm.protect.service import Phase, Service, services
 from crm.verbs import hands_off
 from crm.verbs.replication import size_text
 from crm.verbs.resources import find, places, state_in

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from agents.volumes.facts import Order
 from crm.protect import nodes as applications
 from crm.protect.data import nodes, resources
+from crm.protect.service import Phase
 from crm.verbs import catching_up
 from crm.verbs.lifecycle import settle
 from crm.verbs.resources import find, places, state_of
@@ -41,7 +42,7 @@ class Move:
     home: str
     order: Order
     size_bytes: int
-    phase: resources.Phase
+    phase: Phase
     mounted: tuple[str, ...] = ()
     token: str = field(default_factory=lambda: f"stopped-{secrets.token_hex(4)}")
 

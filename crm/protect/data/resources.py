@@ -19,7 +19,6 @@ import re
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from agents import known
@@ -34,7 +33,7 @@ from crm.editing.grammar.statements import parse
 from crm.editing.grammar.words import quote
 from crm.protect import resources
 from crm.protect.folders.resources import mirror_of
-from crm.protect.service import constraint, ids, only_on, services
+from crm.protect.service import DATA_STOP, Phase, constraint, ids, only_on, services
 from crm.verbs import generated
 from crm.verbs.lifecycle import resource_in
 from crm.wizards.recipes import WizardError
@@ -42,7 +41,6 @@ from crm.wizards.recipes import WizardError
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-_STOP: Final = "{}-data-stop"
 _PRIMARY: Final = "{}-data-primary"
 _LOSING: Final = "{}-data-losing"
 _NEW_DISK: Final = "{}-data-new-"
@@ -53,16 +51,6 @@ _DRBD: Final = (
     "op monitor interval=31s role=Unpromoted timeout=120s"
 )
 _MOUNT: Final = "op start timeout=300s op stop timeout=300s op monitor interval=20s timeout=120s"
-
-
-class Phase(StrEnum):
-    """The values end the id of the pin."""
-
-    FILLING = "-data-source"
-    ADDING = "-data-adding"
-    RETURNED = "-data-returned"
-    GIVEN_UP = "-data-given-up"
-    SERVING = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,17 +159,17 @@ def add_mount(cib: _Element, name: str, device: str) -> None:
 
 def hold(cib: _Element, name: str, service: str, token: str) -> None:
     """Keep the service stopped. No node has the token as its name."""
-    _write(cib, f"location {_STOP.format(name)} {service} rule -inf: #uname ne {token}")
+    _write(cib, f"location {DATA_STOP.format(name)} {service} rule -inf: #uname ne {token}")
 
 
 def holder(cib: _Element, name: str) -> str:
     """Return the token of the command that keeps the service stopped; "" if none does."""
-    found = constraint(cib, _STOP.format(name))
+    found = constraint(cib, DATA_STOP.format(name))
     return "" if found is None else _named_in(found)[0]
 
 
 def let_run(cib: _Element, name: str) -> None:
-    _delete(cib, _STOP.format(name))
+    _delete(cib, DATA_STOP.format(name))
 
 
 def serve(cib: _Element, name: str, service: str, folders: Sequence[str]) -> None:

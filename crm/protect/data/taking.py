@@ -33,13 +33,13 @@ from crm.policy.forecast import rounds
 from crm.protect import obstacles, taking
 from crm.protect.data import adding, choices, moving, nodes, resources
 from crm.protect.data.moving import Move
-from crm.protect.data.resources import Parts, Phase
+from crm.protect.data.resources import Parts
 from crm.protect.data.subject import Subject, open_link, survey, unable
 from crm.protect.folders.resources import mirror_of
 from crm.protect.guests import hosts as guest_hosts
 from crm.protect.guests import taking as guests
 from crm.protect.guests.resources import named as named_guest
-from crm.protect.service import allowed, services
+from crm.protect.service import Phase, allowed, services
 from crm.protect.wish import Wish
 from crm.protect.work import refusal
 from crm.verbs import hands_off
@@ -152,7 +152,7 @@ class SetUp:
 
 def plan(target: Target, configuration: Configuration, wish: Wish | GuestWish, data: DataWish) -> Work:
     """Plan `crm protect` for a service that has a volume, gets one, or does without. Raise WizardError."""
-    # The constraints of an interrupted command would make it seem that the service is meant for fewer nodes.
+    # The plan shows the service as it will be, without the constraints of an interrupted command.
     cib, meant = deepcopy(configuration.base), _meant(configuration.base, wish)
     for begun in filter(None, (resources.of_service(cib, each) for each in meant)):
         for each in (cib, configuration.root):

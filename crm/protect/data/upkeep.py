@@ -18,7 +18,8 @@ from crm.policy.replicas import copies, drbd_states
 from crm.policy.replicas.drbd_states import Copy, State
 from crm.protect import obstacles
 from crm.protect.data import choices, moving, nodes, resources, wish
-from crm.protect.data.resources import Parts, Phase
+from crm.protect.data.resources import Parts
+from crm.protect.service import Phase
 from crm.protect.work import refusal
 from crm.verbs import catching_up, hands_off
 from crm.verbs.replication import size_text

@@ -21,8 +21,8 @@ from agents.volumes.facts import MIB, Gauge, Order, Room
 from crm.editing.configuration import Mode
 from crm.policy import inject, parts
 from crm.protect.data import resources
-from crm.protect.data.resources import Phase
 from crm.protect.folders import taking as folders
+from crm.protect.service import Phase, allowed
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.status import read as status
 from crm.work import driver
@@ -283,3 +283,10 @@ def test_the_volume_is_a_part_of_its_service(monkeypatch):
     cluster = Serving(monkeypatch)
     driver.write_statements("primitive backup Dummy\ncolocation z inf: backup shop-data", Mode.CREATE, cluster.cib)
     assert parts.owners(cluster.cib) == {"shop-mirror": "shop", "shop-data": "shop"}
+
+
+def test_a_service_is_meant_for_both_nodes_while_its_data_move(monkeypatch):
+    cluster = Serving(monkeypatch)
+    resources.pin(cluster.cib, "shop", "shop", Phase.ADDING, "n2")
+    resources.hold(cluster.cib, "shop", "shop", "stopped-1")
+    assert allowed(cluster.cib, "shop", ["n1", "n2"]) == ["n1", "n2"]

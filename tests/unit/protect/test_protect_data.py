@@ -22,7 +22,7 @@ from crm.policy import inject
 from crm.policy.forecast import rounds
 from crm.protect import giving, proof
 from crm.protect.data import resources
-from crm.protect.data.resources import Phase
+from crm.protect.service import Phase
 from crm.shell import main
 from crm.shell.session import READING
 from crm.verbs import catching_up
