@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from agents.drbd_events import Events
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import run
 from agents.volumes import content, disks, mounts, records
@@ -80,7 +81,7 @@ def connect(order: Order) -> None:
 def reconnect(order: Order, *options: str) -> None:
     """Connect anew. DRBD then sends the blocks that are out of sync."""
     volume = records.need(order.name).volume
-    if "role:Primary" in _events(volume).partition("\n")[0]:
+    if _state(volume).is_primary:
         raise Obstacle(f"it serves the volume {order.name}, so it keeps its data")
     with suppress(Obstacle):  # DRBD may have given up the connection.
         run("drbdadm", "disconnect", volume.resource)
@@ -93,14 +94,20 @@ def _events(volume: Volume) -> str:
     return ""
 
 
+def _state(volume: Volume) -> Events:
+    return Events.of(volume.resource, _events(volume))
+
+
 def _flow(volume: Volume) -> str:
-    return "".join(re.findall(r"\breplication:(\w+)", _events(volume)))
+    return _state(volume).of_peer("replication")
 
 
 def _compared_percent(volume: Volume) -> float:
     """DRBD 9 has it in its events, and DRBD 8.4 in /proc."""
     own = re.search(rf"(?ms)^ *{volume.minor}: .*?(?=^ *\d+: |\Z)", Path("/proc/drbd").read_text(encoding="ascii"))
-    found = re.search(r"(?:verified|done): *([\d.]+)", own[0] if own else _events(volume))
+    if own is None:
+        return float(_state(volume).of_peer("done") or 0)
+    found = re.search(r"verified: *([\d.]+)", own[0])
     return float(found[1]) if found else 0
 
 

@@ -25,7 +25,7 @@ REVIEW = (
 )
 """What judges a command. It rehearses, so it lies above the status, whose remedies are commands."""
 CLIENT = ("crm.commands", "crm.verbs.status", "crm.health", *REVIEW)
-FOR_ALL = {"agents.conditions.obstacle", "crm.releases", "crm.version", "agents.known"}
+FOR_ALL = {"agents.conditions.obstacle", "crm.releases", "crm.version", "agents.known", "agents.drbd_events"}
 """Plain data that every part may read."""
 
 # part -> the parts of ours that it may import (itself always)
@@ -38,6 +38,7 @@ ALLOWED: dict[str, set[str]] = {
     "messaging": {"agents.dataclass_cache", "agents.output", "agents.syscalls", "messaging.log_limit"},
     "agents.durations": set(),
     "agents.known": set(),
+    "agents.drbd_events": set(),
     "agents.conditions.obstacle": set(),
     "agents.inspections": {
         *("agents", "agents.application", "agents.application.facts", "agents.folders"),

@@ -2,7 +2,6 @@
 
 Each member keeps the word in the node attribute `drbd-RSC` (`crm.daemon.drbd_watch`). A change of an attribute makes
 the cluster decide again, so the words are coarse, and a healthy copy has the same word in both roles.
-The input is that of drbdsetup(8), `events2 --now --statistics`, whose format DRBD 8.4 and 9 share.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from agents.drbd_events import Events
 from crm.policy.replicas.records import Progress, Reading
 
 ATTRIBUTE: Final = "drbd-"
@@ -62,15 +62,14 @@ class Copy:
 
 def read(name: str, events: str, settings: str, kernel_log: str = "") -> Copy | None:
     """Return the copy of DRBD's resource `name`; None if it is down. `settings`: the output of `drbdsetup show`."""
-    own, devices, peers, volumes = (
-        _objects(events, kind, name) for kind in ("resource", "device", "connection", "peer-device")
-    )
-    if not own or not devices or "exists -" not in events:
+    found = Events.of(name, events)
+    own, devices, primary = found.resources, found.devices, found.is_primary
+    if not own or not devices or not found.is_complete:
         return None
-    primary = own[0].get("role") == "Primary"
     # Only the connection to the primary counts. A peer that is away may be the primary, unless another one is.
-    peers = [each for each in peers if each.get("role") == "Primary"] or peers
-    volumes = [each for each in volumes if each.get("peer-node-id") in {peer.get("peer-node-id") for peer in peers}]
+    peers = [each for each in found.connections if each.get("role") == "Primary"] or found.connections
+    peer_ids = {peer.get("peer-node-id") for peer in peers}
+    volumes = [each for each in found.peer_devices if each.get("peer-node-id") in peer_ids]
     links = {each.get("connection") for each in peers} or {"StandAlone"}
     lag_bytes = 1024 * sum(int(kib) for each in volumes if (kib := each.get("out-of-sync", "")).isdecimal())
     flows = {each.get("replication") for each in volumes}
@@ -106,11 +105,6 @@ def _of_healthy_copy(devices: list[dict[str, str]], peers: list[dict[str, str]],
         if (named is None or named[1] in ids) and re.search(r"^\s*protocol\s+[AB];", section, re.MULTILINE):
             return State.ASYNCHRONOUS
     return State.SYNCHRONOUS
-
-
-def _objects(events: str, kind: str, name: str) -> list[dict[str, str]]:
-    lines = (line.split() for line in events.splitlines() if line.startswith(f"exists {kind} name:{name} "))
-    return [dict(word.partition(":")[::2] for word in words) for words in lines]
 
 
 def _is_split(kernel_log: str, name: str, minors: list[str]) -> bool:

@@ -17,6 +17,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from agents.drbd_events import Events
+from agents.known import resource_of
 from agents.volumes.facts import DEVICE, Host, Order, Room, Volume, with_metadata
 from crm.api.node_names import spelled
 from crm.protect import obstacles
@@ -145,7 +147,7 @@ def _problems(pair: Pair, old: str, new: str) -> Iterator[str]:
     yield from obstacles.unsettled(pair.state)
     if pair.primary == old:
         yield f"it runs on {old}; first:  crm resource move {parts.service} {home}"
-    elif pair.primary != home or " disk:UpToDate" not in pair.gauges[home].events:
+    elif pair.primary != home or not Events.of(resource_of(parts.name), pair.gauges[home].events).is_up_to_date:
         yield f"{home} does not serve with all data, so {old} may have the only good copy; see:  crm why {parts.clone}"
     if why := hands_off.reason(pair.state.cib, parts.clone):
         yield f"the cluster cannot stop {parts.clone}: {why}"

@@ -9,8 +9,8 @@ from typing import Annotated, Any
 import typer
 
 from crm.protect.data import replacing, resources, upkeep
-from crm.protect.data.resources import Phase
 from crm.protect.data.upkeep import Pair
+from crm.protect.service import Phase
 from crm.shell import for_programs
 from crm.shell.cluster.links import table
 from crm.shell.commandline.level import make_level
