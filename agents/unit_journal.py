@@ -1,4 +1,4 @@
-"""Adds the last lines of a unit's journal to its failure.
+"""Reads the last lines of a unit's journal, and adds them to its failure.
 
 Theory of operation. systemd says only how a program ended. The program's own words are in the journal. They become the
 operation's output, which the log and the events keep. The most telling line joins the exit reason. The recovery waits
@@ -11,7 +11,7 @@ import asyncio
 import json
 import re
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
@@ -22,6 +22,8 @@ from agents.process import Ended, run_process
 from agents.types import ExecStatus, OperationResult
 
 LINES: Final = 12
+MAX_WIDTH: Final = 500
+"""Characters of each line of an excerpt."""
 _SUMMARY: Final = re.compile(r"configuration file \S+ test failed|Action '\w+' failed|error log may have more")
 """The last lines of nginx and Apache. The cause comes before them."""
 _readers: Final[set[asyncio.Task[Ended | None]]] = set()
@@ -30,21 +32,33 @@ _readers: Final[set[asyncio.Task[Ended | None]]] = set()
 
 async def last_lines(unit: str, since_s: float, environment: Mapping[str, str], limit_s: float) -> list[str]:
     """Return what the programs of a unit have logged last, without secrets. `since_s` is monotonic."""
-    reader = asyncio.create_task(_read(unit, environment, limit_s))
-    _readers.add(reader)
-    reader.add_done_callback(_readers.discard)
-    done, _ = await asyncio.wait({reader}, timeout=limit_s)  # On a dead disk, journalctl cannot even be killed.
-    ended = reader.result() if done else None
+    # systemd's own lines count, too. With --since, older versions print the first lines instead of the last.
+    options = ("--boot", f"--lines={2 * LINES}", "--output=json", "--output-fields=MESSAGE,_PID", f"--unit={unit}")
+    ended = await _read(options, environment, limit_s)
     return [agent_output.covered(line, {}) for line in messages(ended.stdout, since_s)][-LINES:] if ended else []
 
 
-async def _read(unit: str, environment: Mapping[str, str], limit_s: float) -> Ended | None:
-    program = shutil.which("journalctl", path=environment.get("PATH")) or "journalctl"
-    # systemd's own lines count, too. With --since, older versions print the first lines instead of the last.
-    options = ("--boot", f"--lines={2 * LINES}", "--output=json", "--output-fields=MESSAGE,_PID", f"--unit={unit}")
-    with suppress(OSError):
-        return await run_process((program, *options), environment, round(limit_s * 1000), favour=favour.for_tool())
-    return None
+async def excerpt(units: Sequence[str], count: int, environment: Mapping[str, str], limit_s: float) -> list[str] | None:
+    """Return the last lines of some units for a person, without secrets. None if the journal cannot be read."""
+    options = ("--quiet", "--no-hostname", f"--lines={count}", *(f"--unit={each}" for each in units))
+    if (ended := await _read(options, environment, limit_s)) is None or ended.code != 0:
+        return None
+    lines = ended.stdout.decode(errors="replace").splitlines()[-count:]
+    return [agent_output.covered(each, {})[:MAX_WIDTH] for each in lines]
+
+
+async def _read(options: Sequence[str], environment: Mapping[str, str], limit_s: float) -> Ended | None:
+    async def run() -> Ended | None:
+        program = shutil.which("journalctl", path=environment.get("PATH")) or "journalctl"
+        with suppress(OSError):
+            return await run_process((program, *options), environment, round(limit_s * 1000), favour=favour.for_tool())
+        return None
+
+    reader = asyncio.create_task(run())
+    _readers.add(reader)
+    reader.add_done_callback(_readers.discard)
+    done, _ = await asyncio.wait({reader}, timeout=limit_s)  # On a dead disk, journalctl cannot even be killed.
+    return reader.result() if done else None
 
 
 def messages(output: bytes, since_s: float) -> Iterator[str]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from crm.console.commands import Command, understood
 from crm.verbs.status.remedy import Step, line_of
@@ -89,6 +89,11 @@ def offer_of(text: str) -> Offer:
     words = text.split()
     if words[:2] == ["crm", "why"] and len(words) == 3:
         return Offer(text, address=f"/resource/{quote(words[2], safe='')}")
+    if words[:2] == ["crm", "drill"] and words[2:]:
+        nodes = urlencode({"node": words[3:]}, doseq=True)
+        return Offer(text, address=f"/drill/{quote(words[2], safe='')}?{nodes}", label="Run a drill …")
+    if words[:3] == ["crm", "files", "list"] and words[3:]:
+        return Offer(text, address=f"/files/{quote(words[3], safe='')}", label="Kept files")
     if text.startswith("crm fencing setup"):
         return Offer(text, address="/configuration/fencing/setup", label="Set up fencing")
     return Offer(text, understood(text))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import secrets
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -13,7 +14,9 @@ from markupsafe import Markup, escape
 
 from crm.api.client import MAX_REASON
 from crm.console.advice import advice, offer_of
+from crm.verbs.replication import size_text
 from crm.verbs.status.headline import Health
+from crm.verbs.status.served import last_served
 
 FOLDER: Final = Path(__file__).parent / "templates"
 STATIC: Final = Path(__file__).parent / "static"
@@ -65,12 +68,15 @@ class Html:
             undefined=StrictUndefined,
             auto_reload=False,
         )
-        self._environment.filters.update(clock=clock, date=date, code=code, doing=doing, span=span, state=state)
+        self._environment.filters.update(
+            clock=clock, date=date, code=code, doing=doing, span=span, state=state, size=size_text
+        )
         self._environment.globals.update(
             Health=Health,
             symbols=SYMBOLS,
             advice=advice,
             offer_of=offer_of,
+            last_served=partial(last_served, when=clock),
             MAX_REASON=MAX_REASON,
             random_id=secrets.token_hex,
         )

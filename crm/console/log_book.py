@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from crm.console.stories import Record, Story, stories
+from crm.events import words
 
 if TYPE_CHECKING:
     from crm.console.changes import Change, Changes
@@ -69,13 +70,20 @@ def change_of(record: Record | None, changes: Changes) -> Change | None:
     return None if record["sections"] == ["status"] else changes.leading_to(record["version"], record.get("user", ""))
 
 
+def is_only_a_record(story: Story, changes: Changes) -> bool:
+    """Return whether an agent has updated its record, and nothing has come of it."""
+    change = change_of(story.change, changes)
+    is_calm = story.level == words.INFO and not any(each.is_decision for each in story.steps)
+    return change is not None and change.is_record and is_calm
+
+
 def worded(story: Story, changes: Changes) -> tuple[Story, Change | None]:
     """Return a story with a title that says what its author has done."""
     change = change_of(story.change, changes)
     if change is None:
         return story, None
-    if change.deeds:
+    if change.deeds and not change.is_record:
         return replace(story, title=change.text), change
-    # The second half of a restart has no deed of its own, but it starts something.
+    # An agent's record and the second half of a restart are no deeds, but they can start something.
     decided = (each.text for each in story.steps if each.is_decision)
     return replace(story, title=next(decided, story.title)), None

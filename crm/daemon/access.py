@@ -58,6 +58,7 @@ READING: Final = frozenset(
         "availability.record",
         "messaging.query",
         "metrics",
+        "node.machine",
         "fencing.history",
         "fencing.devices",
         "replication.measure",

@@ -200,8 +200,7 @@ class Init:
         if self.arguments.gateway:
             self.gateway = self._start("crm.gateway.command")
         if self.arguments.console:
-            place = os.path.join(os.environ["VIGIL_RUN_DIR"], "console.sock")  # noqa: PTH118
-            self._start("crm.console.command", "--socket", place, "--url", self.arguments.console)
+            self._start(*_console(self.arguments.console))
         while True:
             limit = None if self.start_at is None else max(0.0, self.start_at - time.monotonic())
             ready, _, _ = select.select([self.keeper.fileno(), self.wake_read], [], [], limit)
@@ -216,6 +215,11 @@ class Init:
                 self.obey()
             if self.start_at is not None and time.monotonic() >= self.start_at:
                 self.start_vigild()
+
+
+def _console(url: str) -> tuple[str, ...]:
+    """Return module and arguments of the web console."""
+    return "crm.console.command", "--socket", str(Path(os.environ["VIGIL_RUN_DIR"], "console.sock")), "--url", url
 
 
 def main() -> None:
@@ -243,7 +247,8 @@ def main() -> None:
         signal.set_wakeup_fd(-1)
         kept = ("VIGIL_RUN_DIR", "VIGIL_LAB_SHARED", "VIGIL_OCF_PATH", "VIGIL_FENCE_PATH", "PYTHONPATH", "PATH")
         environment = {name: os.environ[name] for name in kept if name in os.environ}
-        systemd_init.hand_over(init.keeper, arguments.config, arguments.log, environment)
+        console = _console(arguments.console) if arguments.console else ()
+        systemd_init.hand_over(init.keeper, arguments.config, arguments.log, environment, console)
     init.run()
 
 

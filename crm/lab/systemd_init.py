@@ -3,7 +3,7 @@
 Theory of operation. systemd gets its own control groups (`join`, before the node's namespaces are created), the folders
 that it expects, and its units in /run. These are vigild's unit as in its packages, with the lab's configuration, and
 empty units for devices, terminals and the cleaning of shared folders. The host's services do not start, only
-basic.target and vigild. A child process stays connected to the keeper and passes on its orders.
+basic.target, vigild and the console. A child process stays connected to the keeper and passes on its orders.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
@@ -32,6 +32,10 @@ OFF = (
     "swap.target",  # Its stop is ordered after the unmounts of the host's tmpfs, and sometimes never begins.
 )
 TARGET = "[Unit]\nDescription=A node of a laboratory\nRequires=basic.target\nWants=vigild.service\nAfter=basic.target\n"
+CONSOLE = (
+    "[Unit]\nDescription=Vigil web console\nAfter=vigild.service\n[Service]\nExecStart=\nRestart=always\nRestartSec=1s"
+)
+"""The package's unit needs a user and a program that a lab lacks."""
 _READ_ONLY = 1
 
 
@@ -94,10 +98,15 @@ def leave(paths: tuple[Path, ...]) -> None:
                 Path(folder).rmdir()
 
 
-def hand_over(keeper: socket.socket, config: str, log: str, environment: Mapping[str, str]) -> NoReturn:
-    """Replace this process with systemd. A child process takes over the connection to the keeper."""
+def hand_over(
+    keeper: socket.socket, config: str, log: str, environment: Mapping[str, str], console: Sequence[str] = ()
+) -> NoReturn:
+    """Replace this process with systemd. A child process takes over the connection to the keeper.
+
+    `console`: module and arguments of the web console, if the node has one.
+    """
     _prepare()
-    _write_units(config, log, environment)
+    _write_units(config, log, environment, console)
     if os.fork() == 0:
         for number in (signal.SIGTERM, signal.SIGCHLD, signal.SIGALRM):
             # At a shutdown, systemd waits for every process that ignores its signals.
@@ -134,18 +143,22 @@ def _prepare() -> None:
         subprocess.run((create, "--create", "--boot", *without), check=False, capture_output=True)
 
 
-def _write_units(config: str, log: str, environment: Mapping[str, str]) -> None:
-    command = f"{sys.executable} -m crm.daemon.supervisor --config {config}"
-    lines = []
-    for line in UNIT.read_text(encoding="utf-8").splitlines():
-        lines.append(f"ExecStart={command}" if line.startswith("ExecStart=") else line)
-        if line == "[Service]":
-            lines += [f"StandardOutput=append:{log}", f"StandardError=append:{log}"]
-            lines += [
-                f"Environment={json.dumps(f'{name}={value}'.replace('%', '%%'))}" for name, value in environment.items()
-            ]
-    (UNITS / "vigild.service").write_text("\n".join(lines) + "\n", encoding="utf-8")
-    (UNITS / "lab.target").write_text(TARGET, encoding="utf-8")
+def _write_units(config: str, log: str, environment: Mapping[str, str], console: Sequence[str]) -> None:
+    def write(unit: str, text: str, *words: str) -> None:
+        lines = []
+        for line in text.splitlines():
+            lines.append(f"ExecStart={sys.executable} -m {' '.join(words)}" if line.startswith("ExecStart=") else line)
+            if line == "[Service]":
+                lines += [f"StandardOutput=append:{log}", f"StandardError=append:{log}"]
+                lines += [
+                    f"Environment={json.dumps('='.join(each).replace('%', '%%'))}" for each in environment.items()
+                ]
+        (UNITS / unit).write_text("\n".join(lines) + "\n", encoding="utf-8")
+
+    write("vigild.service", UNIT.read_text(encoding="utf-8"), "crm.daemon.supervisor", "--config", config)
+    if console:
+        write("vigil-console.service", CONSOLE, *console)
+    write("lab.target", TARGET + "Wants=vigil-console.service" * bool(console))
 
 
 def _pass_on_orders(keeper: socket.socket) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -17,6 +16,7 @@ from crm.rehearsal.play import Times, recorded
 from crm.rehearsal.run import Question
 from crm.rehearsal.votes import Votes
 from crm.verbs import quorum, replication
+from crm.verbs.fence_reach import NO_SURVEY
 from crm.verbs.fence_survey import survey
 from crm.verbs.resources import state_in, state_of
 from crm.verbs.status import conditions, unfit
@@ -31,10 +31,11 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 
-def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Question:
+def of_cluster(target: Target, cib: _Element, *, double: bool = False, ask_devices: bool = True) -> Question:
     """Return the data for a rehearsal, with the live cluster's votes, tie-breaker and ways to fence.
 
-    `cib` may be a configuration that is not committed yet. This function changes it.
+    `cib` may be a configuration that is not committed yet. This function changes it. Without `ask_devices`, only the
+    recorded failures of the fence devices count.
     """
     answer = quorum.messaging(target, "quorum")
     standing, names = quorum.standing(answer)
@@ -45,8 +46,8 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
         _question(cib, votes, double),
         unmet=unmet,
         tie_breaker=bool(standing.rules.tie_breaker),
-        tie_hosts=_tie_hosts(answer.get("evidence_detail") or {}),
-        survey=survey(target, read(target)),
+        tie_hosts=quorum.tie_hosts(answer),
+        survey=survey(target, read(target)) if ask_devices else NO_SURVEY,
         losses=_losses(target) if cib.xpath("configuration/resources//*[@type=$type]", type=FOLDERS.type) else (),
     )
 
@@ -82,14 +83,6 @@ def _losses(target: Target) -> tuple[str, ...]:
         if difference := folders.difference(each.instance, state.nodes_by_name[each.node.lower()]):
             found.append(f"{crash} {difference}.")
     return tuple(found)
-
-
-def _tie_hosts(detail: Mapping[str, Any]) -> frozenset[str]:
-    """Return the ping targets, the arbiter's host, or the quorum disk. `detail`: the tie-breaker's own status."""
-    address = str(detail.get("address") or "")
-    with_port = re.fullmatch(r"\[(.+)\](?::\d+)?|([^:]+):\d+", address)
-    arbiter = with_port[1] or with_port[2] if with_port else address
-    return frozenset(filter(None, (*(detail.get("targets") or ()), arbiter, detail.get("device"))))
 
 
 def with_deadtime(target: Target, question: Question) -> Question:

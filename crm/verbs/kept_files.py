@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
@@ -135,6 +135,19 @@ def restore(
     node = found.primary or (found.last_primary if found.last_primary in found.online else kept.holders[0])
     order = {**wanted.parameters(), "holders": " ".join(kept.holders), "overwrite": overwrite, "to": to}
     return {"node": node, **target.call("files.restore", resource=kept.resource, node=node, **order)}
+
+
+def outcome(done: Mapping[str, Any], to: str = "") -> Iterator[str]:
+    """Yield lines about the result of `restore`."""
+    same = f"; {done['same']} there already" if done["same"] else ""
+    yield f"{done['restored']} restored {f'into {to} ' if to else ''}on {done['node']}{same}"
+    if done["guessed_rights"]:
+        yield "Version 0.3.0 has not kept the rights of folders. The new ones belong to the owners of their files."
+    yield from (f"  {each['path']}: {each['why']}" for each in done["left_out"])
+
+
+def not_restored(done: Mapping[str, int]) -> int:
+    return done["exists"] + done["outside"] + done["failed"]
 
 
 def discard(target: Target, wanted: Selection, kept: Kept) -> dict[str, dict[str, int]]:

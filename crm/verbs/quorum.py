@@ -7,6 +7,7 @@ about changes together, and the answer comes when a change is in force.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
@@ -101,6 +102,15 @@ def standing(answer: Mapping[str, Any]) -> tuple[Standing, dict[int, str]]:
     holders = [node_id for node_id, name in names.items() if name == detail.get("master")]
     vote = frozenset(int(node_id) for node_id in detail.get("granted_to") or ())
     return replace(found, holder=next(iter(holders), None), vote=vote), names
+
+
+def tie_hosts(answer: Mapping[str, Any]) -> frozenset[str]:
+    """Return the ping targets, the arbiter's host, or the quorum disk."""
+    detail = answer.get("evidence_detail") or {}
+    address = str(detail.get("address") or "")
+    with_port = re.fullmatch(r"\[(.+)\](?::\d+)?|([^:]+):\d+", address)
+    arbiter = with_port[1] or with_port[2] if with_port else address
+    return frozenset(filter(None, (*(detail.get("targets") or ()), arbiter, detail.get("device"))))
 
 
 def policy_of(cib: _Element) -> str:

@@ -120,7 +120,7 @@ ALLOWED: dict[str, set[str]] = {
         "crm.manual",
         "crm.fence_setup",
         "messaging.log_limit",
-        *("crm.protect", "crm.wizards"),
+        *("crm.drill", "crm.protect", "crm.wizards"),
         *CLIENT,
         *("crm.api", "crm.cib", "crm.editing", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"),
         *("crm.why", "agents", "agents.durations"),

@@ -10,7 +10,6 @@ from markupsafe import Markup
 
 from crm.verbs import kept_files
 from crm.verbs.kept_files import Selection
-from crm.verbs.replication import size_text
 from crm.verbs.resources import state_of
 
 if TYPE_CHECKING:
@@ -35,7 +34,7 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
             places={place: kept_files.read(target, mirror, each, MAX_ROWS) for place, each in wanted.items()},
             most=MAX_ROWS,
             amount=kept_files.amount,
-            size_text=size_text,
+            paths=wanted["bin"].paths,
         )
 
     return console.page(request, visitor, f"Kept files of {name}", await console.daemon.verb(visitor.session, render))

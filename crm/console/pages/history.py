@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -40,8 +41,10 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
         return console.html.render(
             "history.html",
             sheet=sheet,
-            entries=[log_book.worded(each, changes) for each in sheet.stories],
-            versions=[] if before_ms else list(islice(changes.below(), FIRST_VERSIONS)),
+            entries=[
+                log_book.worded(each, changes) for each in sheet.stories if not log_book.is_only_a_record(each, changes)
+            ],
+            versions=[] if before_ms else list(islice(_of_people(changes), FIRST_VERSIONS)),
             first=not before_ms,
             spans=SPANS,
             span=span,
@@ -54,7 +57,7 @@ async def versions(console: Console, request: web.Request, visitor: Visitor) -> 
     """Show a page of the configurations that this node has on its disk."""
     before = _before(request)
     found = await console.daemon.verb(
-        visitor.session, lambda target: list(islice(Changes(target, visitor.name).below(before), log_book.PAGE))
+        visitor.session, lambda target: list(islice(_of_people(Changes(target, visitor.name), before), log_book.PAGE))
     )
     body = console.html.render("versions.html", versions=found, first=not before)
     return console.page(request, visitor, "Versions", body)
@@ -87,6 +90,10 @@ async def story(console: Console, request: web.Request, visitor: Visitor) -> web
 def differences(target: Target, change: Change) -> list[str]:
     """Return the changed lines of the configuration, without secrets."""
     return difference.unified(version(target, change.previous), version(target, change.serial), ("", ""))[2:]
+
+
+def _of_people(changes: Changes, before: int = 0) -> Iterator[Change]:
+    return (each for each in changes.below(before) if not each.is_record)
 
 
 def _before(request: web.Request) -> int:

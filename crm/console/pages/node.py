@@ -1,22 +1,35 @@
-"""The page about one node: its state, its resources, and its last events."""
+"""The page about one node: its state, its findings, its machine, its resources, and its last events."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from agents import secrecy
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import UTILIZATION, Reader
 from crm.console.pages import grid, holds, lookup
 from crm.console.pages.buttons import Button, node_buttons
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
+from crm.health.row import Level
+from crm.releases import too_old
+from crm.verbs import fence_reach
+from crm.verbs.resources import state_in
+from crm.verbs.status.outages import AWAY
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from lxml.etree import _Element
+
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
+    from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus
     from crm.verbs.target import Target
 
 
@@ -54,8 +67,14 @@ class NodePage:
         buttons = [*may.only(node_buttons(node))]
         if snapshot.may_change_all and node.kind in ("", "member"):
             buttons.append(Button("Replace the machine …", "", address=f"{self.address}/old"))
+        own = (each for each in status.verdict.findings if node.name in (each.node, each.subject))
+        findings, look = list({each.cause: each for each in own}.values()), grid.node_look(node)
+        if look == "good" and any(each.severity is not Level.NOTICE for each in findings):
+            look = "warning"
         found = {
-            "state": view.state(node, grid.node_look(node), buttons),
+            "state": view.state(node, look, buttons),
+            "findings": self._html.parts("service.parts.html").findings(findings, may),
+            "machine": view.machine(_machine(target, node), _addresses(cib, here), _fencing(status, cib, node)),
             "holds": daily.holds(holds.in_effect(snapshot, target, [node.name]), may),
             "maintenance": daily.maintenance(node.name, may),
             "running": view.running(here),
@@ -69,3 +88,33 @@ class NodePage:
 
     def body(self, parts: Parts) -> str:
         return self._html.render("node.html", parts=parts)
+
+
+def _machine(target: Target, node: NodeStatus) -> dict[str, Any]:
+    """Return a member's version, links and disks, or the `problem` that keeps them unknown."""
+    found: dict[str, Any] = {"version": "", "links": [], "disks": [], "problem": ""}
+    if node.kind not in ("", "member"):
+        return found
+    try:
+        about = target.call("status")
+        found["version"] = {**about.get("last_releases", {}), **about.get("releases", {})}.get(node.name, "")
+        found |= target.call("node.machine", node=node.name)
+    except ApiError as error:
+        found["problem"] = too_old(node.name) if error.code == errors.UNKNOWN_METHOD else error.message
+    return found
+
+
+def _addresses(cib: _Element, here: Sequence[tuple[ResourceStatus, str]]) -> list[str]:
+    """Return the services' addresses that a node has now."""
+    names, settings = {each.id.partition(":")[0] for each, _ in here}, Reader(cib)
+    own = (each for each in cib.iterfind("configuration/resources//primitive") if each.get("id") in names)
+    return [ip for each in own for ip in addresses.all_set_by(settings, each)]
+
+
+def _fencing(status: ClusterStatus, cib: _Element, node: NodeStatus) -> list[str]:
+    """Return how the others would fence a node, and which ways do not work."""
+    present = [each.name for each in status.nodes if each.state not in AWAY]
+    ways = fence_reach.ways(cib, status.now, present, fence_reach.NO_SURVEY.about(state_in(cib)))
+    if (found := ways.get(node.name)) is None:
+        return [] if ways else ["none: fencing is off"]
+    return [*found.ways, *(f"{each}, if it knows this node" for each in found.asked), *found.obstacles] or ["none"]

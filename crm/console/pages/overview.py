@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
+from crm.api.errors import ApiError
 from crm.commands.nodes import Online
 from crm.commands.resources import start
 from crm.console.pages import grid, holds
@@ -15,6 +16,7 @@ from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Health
 from crm.policy.reasons.words import listed
+from crm.verbs import quorum
 from crm.verbs.status.headline import Headline
 from crm.verbs.status.remedy import Step
 from crm.verbs.status.services import FENCING, MAX_NAMED, everything, health, leaves
@@ -23,7 +25,7 @@ from crm.verbs.status.updating import DOING
 from crm.verbs.status.verdict import judge
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
@@ -45,6 +47,16 @@ MAX_STOPPED: Final = 3
 """Maximum number of stopped resources with a button on the overview. Others have it on their own page."""
 MAX_FINDINGS: Final = 12
 """Maximum number of findings below the headline. The others are counted."""
+_TIE_BREAKERS: Final = {"ping": "Ping node", "qdisk": "Quorum disk", "arbiter": "Arbiter"}
+
+
+@dataclass(frozen=True, slots=True)
+class TieBreaker:
+    """`places`: its hosts, or its disk. `answers`: whether each member gets an answer from it."""
+
+    kind: str
+    places: Sequence[str]
+    answers: Mapping[str, bool]
 
 
 def lately(status: ClusterStatus) -> tuple[Fencing, ...]:
@@ -107,6 +119,19 @@ def _as_one(same: Sequence[Finding]) -> Finding:
     return replace(first, cause=f"{first.subject} failed on {listed(sorted(nodes), MAX_NAMED)}: {reason}")
 
 
+def tie_breaker(target: Target) -> TieBreaker | None:
+    """Return None if the cluster has none, or the user may not read the votes."""
+    try:
+        answer = quorum.messaging(target, "quorum")
+        standing, names = quorum.standing(answer)
+    except ApiError:
+        return None
+    if (kind := _TIE_BREAKERS.get(standing.rules.tie_breaker or "")) is None:
+        return None
+    answers = {names[each]: each not in standing.silent for each in sorted(answer.get("members") or ())}
+    return TieBreaker(kind, sorted(quorum.tie_hosts(answer)), answers)
+
+
 def explained(*texts: str) -> tuple[str, ...]:
     """Return the explanations of the terms in some texts."""
     return tuple(meaning for term, meaning in _TERMS.items() if any(map(term.search, texts)))
@@ -160,6 +185,7 @@ class Overview:
             "replication": daily.replication(status.standbys),
             "maintenance": daily.maintenance("", may, bool(services)),
             "reasons": view.reasons(reasons),
+            "tie-breaker": view.tie_breaker(tie_breaker(target)),
             "tickets": view.tickets(snapshot.tickets),
             "nodes": view.nodes(nodes, narrow),
             "columns": view.columns(nodes, narrow),

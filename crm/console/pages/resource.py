@@ -13,7 +13,7 @@ from crm.commands.resources import Cleanup
 from crm.console import log_book, plain_events
 from crm.console.changes import Change, Changes
 from crm.console.concerning import Trial
-from crm.console.pages import grid, holds, lookup, parameters
+from crm.console.pages import grid, holds, lookup, parameters, service
 from crm.console.pages.buttons import Button, delete_button, resource_buttons, unprotect_buttons
 from crm.console.pages.history import differences
 from crm.console.rights import Rights
@@ -148,8 +148,16 @@ class ResourcePage:
         mirror = kept_files.mirror(state, top.id)
         named = head.about == top.id and health(read) is Health.DOWN
         cause = head.reason if named else "" if explained.facts else read.reason
+        whole_service = service.find(status, cib, self._name)
+        how, first = (
+            service.parts(self._html, whole_service, snapshot, target, cib, may)
+            if whole_service
+            else (health(read), {})
+        )
+        why_part = "placement" if whole_service and health(read) is Health.GOOD else "why"
         found = {
-            "state": view.state(read, health(read), grid.describe(read), buttons, top, cause, description),
+            "state": view.state(read, how, grid.describe(read), buttons, top.part_of or top.id, cause, description),
+            **first,
             "suspects": self._html.parts("history.parts.html").suspects(
                 changed, differences(target, changed[0]) if changed else [], may
             ),
@@ -159,7 +167,7 @@ class ResourcePage:
             "move": daily.placement("move", read.id, free, may),
             "ban": daily.placement("ban", read.id, [each.name for each in nodes], may),
             "maintenance": daily.maintenance(top.id, may),
-            "why": view.why(explained, may, bool(rules)),
+            why_part: view.why(explained, may, bool(rules), why_part),
             "failures": view.failures(alike(failures), bool(explained.repairs)),
             "happened": view.happened(said(target, sorted(names), kinds=["resource", "configuration"])),
             "constraints": view.constraints(top.id, rules, may.add("rsc_location", "constraints")),

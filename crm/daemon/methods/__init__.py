@@ -23,6 +23,7 @@ from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.files import FileMethods
 from crm.daemon.methods.gateway import GatewayMethods
 from crm.daemon.methods.keepers import KeeperMethods
+from crm.daemon.methods.machine import MachineMethods
 from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
 from crm.daemon.methods.network import NetworkMethods
 from crm.daemon.methods.nodes import NodesMethods
@@ -49,6 +50,7 @@ def register(node: Node) -> None:
     equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
     steps = StepMethods(node)
     steps.register()
+    MachineMethods(node).register()
     files = FileMethods(node, steps)
     measuring = MeasuringMethods(node)
     databases = DatabaseMethods(node, steps)

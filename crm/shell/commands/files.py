@@ -85,8 +85,8 @@ def restore(
     if not kept.holders:
         raise ShellError(f"{_none(kept)}; see:  crm files list {mirror.service}")
     done = kept_files.restore(shell.session.target, mirror, wanted, kept, overwrite=overwrite, to=to)
-    shell.say(json.dumps(done, indent=2) if as_json else "\n".join(_outcome(done, to)))
-    if left := done["exists"] + done["outside"] + done["failed"]:
+    shell.say(json.dumps(done, indent=2) if as_json else "\n".join(kept_files.outcome(done, to)))
+    if left := kept_files.not_restored(done):
         advice = ["--overwrite replaces the present files."] if done["exists"] and not overwrite else []
         advice += ["--to FOLDER copies them elsewhere, so that you can compare them."]
         raise ShellError(f"{left} not restored, and still kept", () if to else tuple(advice))
@@ -169,14 +169,6 @@ def _totals(kept: Kept) -> Iterator[str]:
             yield f"{node} has set aside {amount(answer['aside'])} that no primary has seen."
         if kept.count(node, "bin"):
             yield f"{node} has {amount(answer['bin'])} in the bin."
-
-
-def _outcome(done: Mapping[str, Any], to: str) -> Iterator[str]:
-    same = f"; {done['same']} there already" if done["same"] else ""
-    yield f"{done['restored']} restored {f'into {to} ' if to else ''}on {done['node']}{same}"
-    if done["guessed_rights"]:
-        yield "Version 0.3.0 has not kept the rights of folders. The new ones belong to the owners of their files."
-    yield from (f"  {each['path']}: {each['why']}" for each in done["left_out"])
 
 
 def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:

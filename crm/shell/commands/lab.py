@@ -110,7 +110,7 @@ def up(
         systemd=systemd,
         agents=folders,
         gateways=gateways,
-        consoles=console and not systemd,
+        consoles=console,
         remotes=remotes,
         forgetting_disks=forgetting_disks,
         second_link=second_link,

@@ -46,14 +46,7 @@ def sentences(known: Sequence[Spare], when: Callable[[int], str] | None = None, 
     """Return a line for each service. `when` shows a time."""
     by_service, when = dict[str, dict[str, list[str]]](), when or _moment
     for each in known:
-        words = "never served it"
-        if each.served or each.not_since:
-            words = (
-                f"last served it at {when(each.served)}"
-                if each.served
-                else f"not served it since {when(each.not_since)}"
-            )
-        by_service.setdefault(each.service, {}).setdefault(words, []).append(each.node)
+        by_service.setdefault(each.service, {}).setdefault(last_served(each, when), []).append(each.node)
     lines = [
         f"{service}: " + "; ".join(f"{', '.join(n)} {'has' if len(n) == 1 else 'have'} {w}" for w, n in alike.items())
         for service, alike in by_service.items()
@@ -61,6 +54,13 @@ def sentences(known: Sequence[Spare], when: Callable[[int], str] | None = None, 
     if full or len(lines) <= MAX_LINES:
         return lines
     return [*lines[:MAX_LINES], Step(f"For the spares of {len(lines) - MAX_LINES} more services", "crm status --full")]
+
+
+def last_served(spare: Spare, when: Callable[[int], str]) -> str:
+    """Return the words after "n2 has"."""
+    if spare.served:
+        return f"last served it at {when(spare.served)}"
+    return f"not served it since {when(spare.not_since)}" if spare.not_since else "never served it"
 
 
 def _moment(at_s: int) -> str:

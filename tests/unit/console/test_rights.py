@@ -54,7 +54,7 @@ class AsAnn(DocumentTarget):
         ("ref:web", "Restart, Stop, Pause automatic start and stop, Edit, Plan the maintenance, Change parameters, Delete web …"),
         ("xpath://constraints", "Restart, Prefer a node, Run with …, Run after …, Show the plan, Plan the ban"),
         ("xpath://nodes", "Move everything off it, Pause automatic starts and stops, Plan the maintenance, Change attributes"),
-        ("xpath://crm_config", "Switch fencing on, Plan the maintenance"),
+        ("xpath://crm_config", "Switch fencing on, Plan the maintenance" + ", Accept this finding" * 4),
     ],
 )  # fmt: skip
 def test_a_role_gets_its_own_buttons(permission: str, buttons: str) -> None:

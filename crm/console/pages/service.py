@@ -1,0 +1,101 @@
+"""The parts that the page of a whole service has before those of its resources."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from copy import deepcopy
+from typing import TYPE_CHECKING, Final
+
+from agents import secrecy
+from agents.known import Kind
+from crm.api.errors import ApiError
+from crm.cib import claims
+from crm.cib.settings import Reader
+from crm.console import questions
+from crm.console.pages import grid, journal
+from crm.console.pages.what_if import MAX_RESOURCES
+from crm.console.questions import Service
+from crm.health.row import Health
+from crm.policy import needs
+from crm.protect.service import services as configured
+from crm.rehearsal.question import of_cluster
+from crm.rehearsal.run import Rehearser, Result
+from crm.verbs.status.services import health, pieces, services
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.console.html import Html
+    from crm.console.live import Parts, Snapshot
+    from crm.console.rights import Rights
+    from crm.verbs.status.model import ClusterStatus
+    from crm.verbs.target import Target
+
+MAX_DEATHS: Final = 3
+"""A service on more nodes is rehearsed only by the page What if."""
+JOURNAL_LINES: Final = 10
+_DATA: Final = {
+    Kind.DATA_FOLDER: "Database",
+    Kind.MIRRORED_FOLDER: "Mirrored folders",
+    Kind.MOUNT_POINT: "Mounted folders",
+}
+
+
+def find(status: ClusterStatus, cib: _Element, name: str) -> Service | None:
+    """Return the service of this name; None for a part of one, or a fence device."""
+    known = {each.id: each for each in services(status)}
+    if name not in known:
+        return None
+    needed = {each.needed for each in needs.with_indirect(needs.of(cib), name)}
+    others = (each for each in known.values() if each.id != name and needed & questions.names_in([each]))
+    return Service(status, known[name], tuple(others))
+
+
+def parts(
+    html: Html, service: Service, snapshot: Snapshot, target: Target, cib: _Element, may: Rights
+) -> tuple[Health, Parts]:
+    """Return the health for the headline, and the parts. A service that only runs gets no green tick."""
+    view, whole, status = html.parts("service.parts.html"), service.whole, service.status
+    answers = (
+        questions.clients(service),
+        questions.failover(service, _deaths(target, cib, service.places)),
+        questions.loss(service),
+    )
+    how = health(whole)
+    if how is Health.GOOD and any(each.health is Health.WARNING for each in (*answers, *service.findings)):
+        how = Health.WARNING
+    spares = [each for each in status.spares if each.service == whole.id]
+    failed = [each.node for each in reversed(status.failures) if each.service == whole.id]
+    node = next(iter((*service.places, *failed)), status.here)
+    inner = [each for top in pieces(whole) for each in (top.children if top.kind == "group" else [top])]
+    return how, {
+        "answers": view.answers(whole.id, *answers, spares, snapshot.may_change_all and bool(service.places)),
+        "facts": view.facts(list(_facts(snapshot, cib, service)), [(each, health(each)) for each in service.needs]),
+        "checks": view.checks(service.checks),
+        "findings": view.findings(service.findings, may),
+        "journal": view.journal(whole.id, journal.read(target, whole.id, node, JOURNAL_LINES), status.nodes),
+        "inner": view.inner([(each, grid.describe(each)) for each in inner if each.id != whole.id]),
+    }
+
+
+def _deaths(target: Target, cib: _Element, nodes: list[str]) -> list[Result] | None:
+    if not 0 < len(nodes) <= MAX_DEATHS or sum(1 for _ in cib.iter("primitive")) > MAX_RESOURCES:
+        return None
+    try:
+        rehearser = Rehearser(of_cluster(target, deepcopy(cib), ask_devices=False))
+    except ApiError:  # The user may not read the votes.
+        return None
+    deaths = (each for each in rehearser.faults if each.kind == "node" and each.what in nodes)
+    return [rehearser.judge((each,), rehearser.after(rehearser.start, each)) for each in deaths]
+
+
+def _facts(snapshot: Snapshot, cib: _Element, service: Service) -> Iterator[tuple[str, list[str]]]:
+    """Yield the heading and the values of each thing that a service can have."""
+    tops, settings = [each.id for each in pieces(service.whole)], Reader(cib)
+    own = [each for each in configured(cib) if each.name in tops]
+    yield "Address", list(dict.fromkeys(ip for top in tops for ip in snapshot.addresses.get(top, ())))
+    yield "Units", [unit for each in own for unit in each.units]
+    yield "Check", [secrecy.covered(check) for each in own for check in each.checks]
+    claimed = [claim for each in own for other in each.others for claim in claims.of(settings, other)]
+    for kind, heading in _DATA.items():
+        yield heading, [each.value for each in claimed if each.kind is kind]
