@@ -52,6 +52,7 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
             driver.protect()
             driver.move()
             driver.check_cron_jobs()
+            driver.drill()
             driver.check_quiet()
             for after_s in WRITING_S:
                 driver.cut_power(after_s)

@@ -11,7 +11,11 @@ from applications.table import APPLICATIONS, RIGS
 from rig_stages import MARKS, user_mode_files
 
 pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.timeout(7200), pytest.mark.needs("micromamba", "git")]
-CHOSEN = os.environ.get("VIGIL_APPLICATIONS", "").split() or RIGS
+CHOSEN = [
+    ",".join(names)
+    for group in os.environ.get("VIGIL_APPLICATIONS", "").split() or RIGS
+    if (names := [each for each in group.split(",") if each in ",".join(RIGS).split(",")])
+]
 WRITING_S = (5, 20, 10, 2, 15)
 """Time before each power cut."""
 
@@ -28,6 +32,7 @@ def test_applications_on_a_volume_lose_nothing(names: str, capsys: pytest.Captur
             driver.check_proposals()
             driver.protect()
             driver.move()
+            driver.drill()
             for after_s in WRITING_S:
                 driver.cut_power(after_s)
             driver.upgrade(application_machines.upgrade(applications))

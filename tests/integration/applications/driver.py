@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fnmatch
 import json
+import os
 import re
 import sys
 import threading
@@ -30,7 +31,8 @@ from crm.lab.layout import LabError
 if TYPE_CHECKING:  # It needs the fixtures of the labs, and tests/storage brings its own machines.
     from hosting.hosts import Hosts
 
-_ALARMS = ("state-left-behind", "nodes-differ", "spare-unable", "condition-unmet")
+QUIET_S = int(os.environ.get("VIGIL_QUIET_S", "600"))
+_LOOK_EVERY_S = 20
 LEAST_WRITES = 2
 """An application serves if it has acknowledged so many new writes."""
 
@@ -88,24 +90,34 @@ class Driver:
             assert sorted(places[0]) == sorted(places[1 if self._on_volume else 2]), said
 
     def check_quiet(self) -> None:
-        """Rotate the logs. Afterwards, new checks must find nothing about state or settings."""
-        for node in self._hosts.lab.nodes:
-            self._hosts.sh(node, "logrotate --force /etc/logrotate.conf", None)
-        began = time.time()
-        self._hosts.sh(self._active, "crm configure property spare-check-interval=20s")
+        """Rotate the logs, and let the clients work. Only a store in a mirror may be a finding meanwhile."""
+        with self._step("quiet"):
+            for node in self._hosts.lab.nodes:
+                self._hosts.sh(node, "logrotate --force /etc/logrotate.conf", None)
+            began, oldest_check, found = time.time(), 0.0, set()
+            while time.time() < began + QUIET_S or oldest_check < began:
+                self._await_service(time.time() + _LOOK_EVERY_S)
+                asked, status = time.time(), self._status()
+                ages_s = (each["age_s"] for each in status["checks"] if each["kind"] in ("unit", "database"))
+                oldest_check = asked - max(ages_s)
+                found |= {
+                    f"{each['code']}: {each['cause']}"
+                    for each in status["findings"]
+                    if each["severity"] != "notice" and each["code"] != "store-in-mirror"
+                }
+        assert not found, found
 
-        def problem() -> str:
-            limit_s, status = time.time() - began - 5, self._status()
-            old = [
-                each for each in status["checks"] if each["kind"] in ("unit", "database") and each["age_s"] > limit_s
-            ]
-            found = [
-                each["cause"] for each in status["findings"] if each["code"] in _ALARMS and each["severity"] != "notice"
-            ]
-            return f"{old} {found}" if old or found else ""
-
-        self._await(problem)
-        self._hosts.sh(self._active, "crm configure property spare-check-interval=5min")
+    def drill(self) -> None:
+        names = [each.service for each in self._applications]
+        names += ["db"] * any("crm script run" in each.commands for each in self._applications)
+        with self._step("drill"):
+            for name in names:
+                said = self._hosts.crm(self._spare, "drill", name, "--force", "--json", check=False)
+                assert not said.returncode, said.stdout + said.stderr
+                (visit,) = json.loads(said.stdout)["visits"]
+                self._note(f"drill of {name}: {visit['node']} answered at {', '.join(visit['answered'])}")
+                assert visit["answered"]
+        self._await_spare()
 
     def protect(self) -> None:
         for each in self._applications:

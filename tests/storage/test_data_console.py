@@ -1,0 +1,57 @@
+"""A browser moves a service onto a volume. The health then notices a firewall that closes the volume's port."""
+
+from __future__ import annotations
+
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+import needs
+import pytest
+from playwright.sync_api import expect, sync_playwright
+from rig import LIMIT_S, Rig
+from rig_image import call
+from rig_recipes import ADDRESS
+from rig_stages import MARKS
+from volume_service import move, service
+
+pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.needs("chromium", "nft")]
+
+
+def protect_in_a_browser(rig: Rig) -> None:
+    rig.run("n1", "systemctl start vigil-console")
+    rig.wait("n1", "ss -Htln sport 5414 | grep -q .")
+    (login,) = set(re.findall(r"/login#\S+", rig.run("n1", "crm console")))
+    rig.enter()
+    with sync_playwright() as playwright, playwright.chromium.launch(executable_path=needs.browser()) as browser:
+        page = browser.new_page(base_url="https://10.77.0.1:5414", ignore_https_errors=True)
+        page.set_default_timeout(LIMIT_S * 1000)
+        page.goto(login)
+        page.locator("#headline").wait_for()
+        page.goto("/configuration/start")
+        page.get_by_role("link", name="Protect an application").first.click()
+        for label, value in {"Units": "rows", "Address": ADDRESS, "Data": "/srv/data '/srv/more files'"}.items():
+            page.get_by_label(label, exact=True).fill(value)
+        page.get_by_role("button", name="Show the plan").click()
+        page.get_by_text("rows will stop while its last changes are copied.").wait_for()
+        for box in page.locator("#agree").get_by_role("checkbox").all():
+            box.check()
+        page.get_by_role("button", name="Commit").click()
+        expect(page.locator("#state")).to_contain_text("n2 has each flushed write", timeout=LIMIT_S * 1000)
+
+
+def close_the_port(rig: Rig) -> None:
+    """The present connection stays, as with a firewall that tracks connections."""
+    rig.run("n1", "crm configure property spare-check-interval=20s")
+    chain = 'chain in { type filter hook ingress devices = { "n1-1", "n1-2" } priority 0;'
+    call(*rig.inside, "nft", f"table netdev wall {{ {chain} tcp dport 7789 tcp flags == syn drop; }}; }}")
+    reported = "crm status --json | grep -q 'a firewall blocks TCP port 7789'"
+    rig.wait("n2", reported)
+    call(*rig.inside, "nft", "delete table netdev wall")
+    rig.wait("n2", f"! {reported}")
+
+
+def test_the_form_sets_up_a_volume_and_its_port_is_checked_again() -> None:
+    with service() as (rig, client), ThreadPoolExecutor() as thread:
+        thread.submit(protect_in_a_browser, rig).result()
+        move(rig, client, "n2")
+        close_the_port(rig)
