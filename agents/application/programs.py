@@ -22,13 +22,13 @@ class Program(NamedTuple):
     """Folders that each node fills for itself."""
     companions: str = ""
     has_store: bool = False
-    """It rewrites its state in place, but too seldom for a look to show that."""
+    """It rewrites its state in place, but a look does not show that: it writes seldom, or as a log is written."""
 
 
 _ROWS: Final = (
     Program("apache2 apachectl apache2ctl", "apache2ctl -t", "-f -d", own="/var/lib/apache2"),
     Program("httpd", "httpd -t", "-f -d"),
-    Program("dnsmasq", "dnsmasq --test", "-C --conf-file -7 --conf-dir", settings="/etc/dnsmasq.d"),
+    Program("dnsmasq", "dnsmasq --test", "-C --conf-file -7 --conf-dir", settings="/etc/dnsmasq.d", has_store=True),
     Program("dovecot", "doveconf -n", "-c", state="~/Maildir /var/mail", own="/var/lib/dovecot"),
     Program("exim4", own="/var/lib/exim4"),
     Program("haproxy", "haproxy -c -q", "-f", own="/var/lib/haproxy"),

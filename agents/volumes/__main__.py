@@ -31,7 +31,8 @@ def _guard(order: Order) -> None:
 def _unguard(order: Order) -> None:
     record = records.find(order.name)
     units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
-    for file in (files := [each for each in map(records.guard_file, units) if each.exists()]):
+    files = [each for each in map(records.guard_file, units) if each.exists()]
+    for file in map(records.guard_file, units):  # A power cut may have left only its folder.
         records.delete(file)
         with suppress(OSError):
             file.parent.rmdir()

@@ -15,6 +15,9 @@ from typing import TYPE_CHECKING, Any, Final
 from agents.conditions import comparing
 from agents.conditions.check import SCRIPTS, Result, Topic, lacks_network
 from agents.conditions.obstacle import Obstacle, Unmet, missing, names_in, told_apart
+from agents.known import VOLUME
+from crm.cib import claims
+from crm.cib.settings import Reader
 from crm.policy import parts
 from crm.policy.model import INFINITY, ClusterState, Primitive
 
@@ -150,9 +153,18 @@ class Results:
             name, nodes = writers[0].subject, [each.node for each in writers]
             # After a move, only a person knows whose files count.
             source = ("--source", nodes[0]) if len(nodes) == 1 and self._runs(name, nodes[0]) else ()
-            command = shlex.join(("crm", "protect", self._instances[name][0].outermost.id, "--folder", path, *source))
+            command = self._following(self._instances[name][0].outermost.id, path, source)
             cause = f"it has state in {path} on {' and '.join(nodes)}, which does not follow it to another node"
             yield replace(writers[0], node=""), Obstacle(Unmet.STATE_STAYS, cause, "to let it follow", command, path)
+
+    def _following(self, service: str, path: str, source: Sequence[str]) -> str:
+        """Return the command that lets a place follow. The proposal puts a folder onto the service's volume."""
+        cib = self._state.cib
+        own = (parts.tops(cib)[name] for name in parts.outside(cib, [service]))
+        has_volume = any(each.tag == "primitive" and claims.uses(Reader(cib), each, VOLUME) for each in own)
+        return shlex.join(
+            ("crm", "protect", service, *(["--as-proposed"] if has_volume else ["--folder", path, *source]))
+        )
 
     def _accepted(self, name: str) -> list[str]:
         return names_in(self._instances[name][0].meta.get("accepted-conditions", "")) if name else []

@@ -94,7 +94,9 @@ def set_up(rig: Rig, applications: Sequence[Application]) -> None:
         script = (packages.SETTINGS / f"{each.service}.sh").read_text() + page.commands(each.name, page.When.EACH_NODE)
         rig.each(f"cat > /root/settings && {packages.VARIABLES} bash -e /root/settings", script)
     rig.each("rm /usr/sbin/policy-rc.d; systemctl daemon-reload")
-    rig.run("n1", f"systemctl start {' '.join(unit for each in applications for unit in each.units)}")
+    units = " ".join(unit for each in applications for unit in each.units)
+    rig.each(f"systemctl stop {units}")  # An init script has started at the boot, without its settings.
+    rig.run("n1", f"systemctl start {units}")
     for ids in (rig.each(f"id -u {each.user} && sync") for each in applications if each.user):
         assert ids[0] != ids[1]
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
+from agents.conditions.port_probe import opening_commands
 from agents.volumes.facts import Order, Volume
 from crm.api.errors import ApiError
 from crm.cib.settings import Reader
@@ -156,5 +157,8 @@ def open_link(
         raise refusal(service, ["its nodes share no network; add their names to /etc/hosts"])
     if (link := nodes.open_link(target, model.name, links, model.port, listening)) is None:
         tried = " or ".join(" and ".join(each.values()) for each in links)
-        raise refusal(service, [f"TCP port {model.port} is closed between {tried}; open it in both firewalls"])
+        commands = (f"with {name}:  {line}" for name, line in opening_commands([f"{model.port}/tcp"]).items())
+        raise refusal(
+            service, [f"TCP port {model.port} is closed between {tried}; open it in both firewalls", *commands]
+        )
     return link

@@ -24,7 +24,9 @@ from crm.protect.data import resources
 from crm.protect.folders import taking as folders
 from crm.protect.service import Phase, allowed
 from crm.verbs.documents import DocumentTarget
+from crm.verbs.resources import state_in
 from crm.verbs.status import read as status
+from crm.verbs.unmet import Results
 from crm.work import driver
 
 GIB = 1024 * MIB
@@ -290,3 +292,10 @@ def test_a_service_is_meant_for_both_nodes_while_its_data_move(monkeypatch):
     resources.pin(cluster.cib, "shop", "shop", Phase.ADDING, "n2")
     resources.hold(cluster.cib, "shop", "shop", "stopped-1")
     assert allowed(cluster.cib, "shop", ["n1", "n2"]) == ["n1", "n2"]
+
+
+def test_forgotten_state_of_a_service_with_a_volume_is_not_sent_to_the_mirror(monkeypatch):
+    row = {"kind": "unit", "subject": "shop.service", "written": [MORE], "age_s": 1, "limit_s": 9, "checked": True}
+    about = {"conditions": {"n2": [{**row, "obstacles": [], "answered": []}]}}
+    (found,) = Results(state_in(Serving(monkeypatch).cib), about).found()
+    assert found.obstacle.command == "crm protect shop --as-proposed"
