@@ -236,70 +236,129 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
             raise refusal(subject.name, [f"{subject.name} has no folders; expected --folder PATH"])
         return None
     before = present or resources.proposed(state.cib, subject.name)
-    limited = len(subject.nodes) < len(state.nodes) or only_on(state.cib, before.clone) is not None
-    made = Arrangement(_changed(before, subject, wish), tuple(subject.nodes) if limited else ())
-    steps = [f"{each} is no longer copied." for each in wish.removed if each in before.listed("paths")]
+    made = _begun(state, before, subject, wish)
     if not made.scope.roots:
-        return replace(made, steps=tuple(steps))
+        return made
     online = [node.name for node in state.nodes if node.name in subject.nodes and node.online and not node.unclean]
     named = wish.source and spelled(wish.source, subject.nodes)
     if problems := [*_mistakes(state, made, subject, wish), *_unfit(state, named, online)]:
         raise refusal(subject.name, problems)
-
-    data = _copies(state, before)
-    primary = next((node.name for node in data.primaries), "") if data else ""
-    first = present is None or _record(state, before.id) is None
-    new = [each for each in made.scope.roots if first or each not in before.listed("paths")]
-    found = stocks.ask(target, online, made.scope, named or primary or subject.home)
-    private = {root: real for each in found.values() for root, real in each.private.items() if root in wish.added}
-    if private:
+    choice = _choose(target, state, subject, present, made.scope, named, online)
+    if private := choice.private(wish.added):
         return arrange(target, state, subject, wish.leading_to(private))
-    source = named or primary or subject.home or max(found, key=lambda node: _files(found[node]))
-    chooses = first or bool(named and data and _needs_choice(data, named))
-    problems = [f"{node}: {text}" for node, each in found.items() for text in each.problems]
-    remaining = [
-        *_hazards(found),
-        *(f"{n} is offline, and has no current copy." for n in subject.nodes if n not in found),
-    ]
-    if not new:  # An obstacle on one node must not prevent the choice of another.
-        remaining, problems = [*remaining, *(f"{each}." for each in problems)], []
-    if new or chooses:
-        problems += obstacles.of_cluster(state) if first else obstacles.unsettled(state)
-        problems += _unfit(state, source, online)
-    if new and not chooses and source != primary:
-        problems.append(f"a new folder comes from the node of the service; first let {subject.name} run on {source}")
-    absent = (each for each in new if source in found and not found[source].contents[each].exists)
-    if problems := [*problems, *(f"{each} does not exist on {source}, which would be the source" for each in absent)]:
+    if problems := list(choice.problems(state, online)):
         raise refusal(subject.name, problems)
+    return choice.applied_to(made)
 
-    compared = made.scope.roots if chooses else new
-    differences = list(stocks.conflicts(found, source, compared))
-    if differences and not named:
-        advice = "choose whose files count with --source NODE; the other nodes set aside what differs"
-        raise WizardError("the nodes have different files; nothing was changed", [*differences, advice])
-    steps += [
-        f"{source} is the source of {each} ({stocks.summary(found[source].contents[each])})." for each in compared
-    ]
-    steps += [*differences, "The other nodes set aside what differs."] if differences else []
-    if named and primary not in ("", named) and not chooses:
-        remaining.append(f"--source has no effect, because {named} follows {primary}.")
-    moves = chooses and subject.home not in ("", source)
-    questions = [f"{subject.name} will run on {source} instead of {subject.home}."] if moves else []
-    if chooses and not first:
-        questions.append(f"{subject.name} goes on with the files of {source}, even if another node has newer ones.")
-    stores = stocks.stores(found)
-    return replace(
-        made,
-        chosen=source if chooses else "",
-        moves=moves and subject.name in subject.names,
-        steps=tuple(steps),
-        questions=tuple(questions),
-        remaining=tuple(remaining),
-        stores=stores,
-        overruled=tuple(node for node in found if differences and node != source),
-        compared=tuple(compared),
-        adds_store=any(map(Scope(tuple(new)).root_of, stores)),
-    )
+
+def _begun(state: ClusterState, before: Mirror, subject: Subject, wish: FolderWish) -> Arrangement:
+    """Return what follows from the wish alone."""
+    limited = len(subject.nodes) < len(state.nodes) or only_on(state.cib, before.clone) is not None
+    steps = tuple(f"{each} is no longer copied." for each in wish.removed if each in before.listed("paths"))
+    return Arrangement(_changed(before, subject, wish), tuple(subject.nodes) if limited else (), steps=steps)
+
+
+@dataclass(frozen=True, slots=True)
+class _Choice:
+    """The node whose files count, and what has led to it."""
+
+    subject: Subject
+    found: Mapping[str, Stock]
+    source: str
+    named: str
+    """The node of `--source`, or ""."""
+    primary: str
+    new: Sequence[str]
+    """The folders that are not mirrored yet."""
+    is_first: bool
+    """No source was ever chosen for this mirror."""
+    is_needed: bool
+    """The cluster has to be told the source."""
+
+    def private(self, added: Sequence[str]) -> dict[str, str]:
+        return {root: real for each in self.found.values() for root, real in each.private.items() if root in added}
+
+    def problems(self, state: ClusterState, online: Sequence[str]) -> Iterator[str]:
+        source, new = self.source, self.new
+        if new:  # Otherwise an obstacle on one node must not prevent the choice of another.
+            yield from self._obstacles()
+        if new or self.is_needed:
+            yield from obstacles.of_cluster(state) if self.is_first else obstacles.unsettled(state)
+            yield from _unfit(state, source, online)
+        if new and not self.is_needed and source != self.primary:
+            yield f"a new folder comes from the node of the service; first let {self.subject.name} run on {source}"
+        for each in new:
+            if source in self.found and not self.found[source].contents[each].exists:
+                yield f"{each} does not exist on {source}, which would be the source"
+
+    def applied_to(self, made: Arrangement) -> Arrangement:
+        """Raise WizardError if the nodes have different files, and the user has named no source."""
+        found, source = self.found, self.source
+        compared = made.scope.roots if self.is_needed else self.new
+        differences = list(stocks.conflicts(found, source, compared))
+        if differences and not self.named:
+            advice = "choose whose files count with --source NODE; the other nodes set aside what differs"
+            raise WizardError("the nodes have different files; nothing was changed", [*differences, advice])
+        steps = [
+            f"{source} is the source of {each} ({stocks.summary(found[source].contents[each])})." for each in compared
+        ]
+        steps += [*differences, "The other nodes set aside what differs."] if differences else []
+        stores = stocks.stores(found)
+        return replace(
+            made,
+            chosen=source if self.is_needed else "",
+            moves=self._moves and self.subject.name in self.subject.names,
+            steps=(*made.steps, *steps),
+            questions=tuple(self._questions()),
+            remaining=tuple(self._remaining()),
+            stores=stores,
+            overruled=tuple(node for node in found if differences and node != source),
+            compared=tuple(compared),
+            adds_store=any(map(Scope(tuple(self.new)).root_of, stores)),
+        )
+
+    @property
+    def _moves(self) -> bool:
+        return self.is_needed and self.subject.home not in ("", self.source)
+
+    def _obstacles(self) -> Iterator[str]:
+        return (f"{node}: {text}" for node, each in self.found.items() for text in each.problems)
+
+    def _questions(self) -> Iterator[str]:
+        if self._moves:
+            yield f"{self.subject.name} will run on {self.source} instead of {self.subject.home}."
+        if self.is_needed and not self.is_first:
+            yield f"{self.subject.name} goes on with the files of {self.source}, even if another node has newer ones."
+
+    def _remaining(self) -> Iterator[str]:
+        yield from _hazards(self.found)
+        yield from (f"{n} is offline, and has no current copy." for n in self.subject.nodes if n not in self.found)
+        if not self.new:
+            yield from (f"{each}." for each in self._obstacles())
+        if self.named and self.primary not in ("", self.named) and not self.is_needed:
+            yield f"--source has no effect, because {self.named} follows {self.primary}."
+
+
+def _choose(
+    target: Target,
+    state: ClusterState,
+    subject: Subject,
+    present: Mirror | None,
+    scope: Scope,
+    named: str,
+    online: Sequence[str],
+) -> _Choice:
+    """Ask the nodes for their files."""
+    data = _copies(state, present) if present else None
+    primary = next((node.name for node in data.primaries), "") if data else ""
+    is_first = present is None or _record(state, present.id) is None
+    mirrored = present.listed("paths") if present and not is_first else ()
+    likely = named or primary or subject.home
+    found = stocks.ask(target, online, scope, likely)
+    source = likely or max(found, key=lambda node: _files(found[node]))
+    is_needed = is_first or bool(named and data and _needs_choice(data, named))
+    new = [each for each in scope.roots if each not in mirrored]
+    return _Choice(subject, found, source, named, primary, new, is_first, is_needed)
 
 
 def _changed(before: Mirror, subject: Subject, wish: FolderWish) -> Mirror:
