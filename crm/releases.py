@@ -41,8 +41,7 @@ NEW_VALUES: Final[Mapping[str, tuple[str, str]]] = {
 }
 """Parameters that have learned a new form of value: a pattern that finds it, and its feature."""
 
-_LEAVE_UNFIT_NODE: Final = "meta leave-unfit-node"
-HARMLESS: Final = frozenset((_LEAVE_UNFIT_NODE,))
+HARMLESS: Final = frozenset(_members("meta", "check-timeouts leave-unfit-node"))
 """Features that an older node may ignore. The set-ups write them, and must keep working during an upgrade."""
 
 _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
@@ -82,9 +81,8 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "0.5.0": (
         *_agents("Volume"),
-        *_members("meta", "settings-test"),
+        *_members("meta", "check-timeouts leave-unfit-node settings-test"),
         *_members("ocf:vigil:ServiceCheck", "maintenance_time"),
-        _LEAVE_UNFIT_NODE,
     ),
 }
 SINCE: Final[Mapping[str, str]] = {feature: release for release, added in _ADDED.items() for feature in added}

@@ -46,6 +46,12 @@ def uses(settings: Reader, primitive: _Element, row: Row) -> bool:
     return (agent.get("provider"), agent.get("type")) == (row.provider, row.type)
 
 
+def looks_protected(settings: Reader, unit: _Element) -> bool:
+    """Return whether `crm protect` of a release before 0.5.0 has written a unit's primitive. Those left no mark."""
+    is_member = next(unit.iterancestors("group"), None) is not None
+    return is_member and settings.own(unit, "meta_attributes", "multiple-active").text == "stop_unexpected"
+
+
 def of(settings: Reader, primitive: _Element, node: str = "") -> list[Claimed]:
     """Return all that a primitive claims. `node`: the node for which rules choose the parameters."""
     row = row_of(settings, primitive)

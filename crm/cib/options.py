@@ -29,6 +29,7 @@ from crm.cib.values import (
     one_of,
 )
 
+CHECK_TIMEOUTS: Final = "check-timeouts"
 SETTINGS_TEST: Final = "settings-test"
 
 
@@ -326,6 +327,9 @@ RESOURCE_META: Final = _table(
         "stop it is fenced early.",
     ),
     Option("client-check", BOOLEAN, "true", "Whether other nodes keep asking the service at its address."),
+    Option(
+        CHECK_TIMEOUTS, BOOLEAN, "false", "Whether health warns if a unit may need longer than its operations allow."
+    ),
     Option(SETTINGS_TEST, TEXT, "", "A command that tests the settings of a unit or a database on each node, as root."),
     Option("accepted-conditions", TEXT, "", "Codes of unmet conditions that are no finding, such as `nodes-differ`."),
     Option(

@@ -20,7 +20,7 @@ from agents.known import Kind, Row
 from agents.systemd import unit_name
 from agents.vrrp.settings import scoped
 from crm.cib import claims
-from crm.cib.options import SETTINGS_TEST
+from crm.cib.options import CHECK_TIMEOUTS, SETTINGS_TEST
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.values import parse_score
@@ -147,7 +147,8 @@ class _Site:
 
     def _timeouts_s(self, part: _Part) -> dict[str, int]:
         """Return the timeouts that `crm protect` has derived from a unit. In other resources, a person chose them."""
-        if self._settings.meta(part.element, "multiple-active").text != "stop_unexpected":
+        mark = self._settings.meta(part.element, CHECK_TIMEOUTS)
+        if not (mark.is_true if mark.given else claims.looks_protected(self._settings, part.element)):
             return {}
         operations = part.element.iterfind("operations/op")
         return {each.get("name", ""): (milliseconds(each.get("timeout")) or 0) // 1000 for each in operations}

@@ -14,6 +14,7 @@ from agents.known import SERVICE_CHECK, Kind
 from agents.types import RELEASED
 from crm.cib import claims, nvpairs
 from crm.cib.nvpairs import META, PARAMETERS, free_id
+from crm.cib.options import CHECK_TIMEOUTS
 from crm.cib.settings import Reader
 from crm.editing import elements, references
 from crm.editing.configuration import Configuration, Mode
@@ -122,6 +123,7 @@ def _unit(configuration: Configuration, unit: str, element: _Element | None, sta
         element.set("type", unit.removesuffix(".service"))
         # A script that restarts the unit on all nodes starts a second copy. The one that has the clients runs on.
         nvpairs.put(root, element, META, "multiple-active", "stop_unexpected")
+        nvpairs.put(root, element, META, CHECK_TIMEOUTS, "true")
     holders = (element, Reader(root).definition(element))
     # A probe waits for the end of a `systemctl restart`.
     for action, limit_s in {"start": start_s, "stop": stop_s, "monitor": start_s + stop_s}.items():

@@ -64,7 +64,7 @@ def _is_generated(settings: Reader, top: _Element, locations: set[str | None]) -
             if f"{each.get('id')}-servers" in locations and claims.row_of(settings, each).wizard:
                 return True
         elif each.get("class") == "systemd":
-            if top.tag == "group" and settings.own(each, META, "multiple-active").text == "stop_unexpected":
+            if claims.looks_protected(settings, each):
                 return True
         elif each.get("provider") == "vigil" and each.get("type") in (known.MACHINE.type, known.CONTAINER.type):
             return True

@@ -161,3 +161,17 @@ colocation near inf: c d shop"""
 def test_a_keepalived_that_has_returned_is_named_with_its_node():
     found = problems(key=(Topic.HOLDER, ""), n2=Result([Obstacle(Unmet.ADDRESS_TAKEN, "keepalived runs again")]))
     assert found == {"condition-unmet": "On n2, keepalived runs again (checked 7 s ago)."}
+
+
+@pytest.mark.parametrize(
+    ("more", "checked"),
+    [
+        ("meta check-timeouts=true", True),
+        ("meta multiple-active=stop_unexpected", True),  # as 0.4.0 has written it
+        ("meta multiple-active=stop_unexpected check-timeouts=false", False),
+        ("\nrsc_defaults multiple-active=stop_unexpected", False),
+    ],
+)
+def test_only_marked_timeouts_are_compared_with_those_of_the_unit(more, checked):
+    text = SHOP.replace("systemd:shop", f"systemd:shop op start timeout=9s {more}")
+    assert given_to(text, Topic.UNIT, "app")["timeouts_s"] == ({"start": 9} if checked else {})
