@@ -22,7 +22,7 @@ import statistics
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import datetime
 from functools import partial
@@ -75,8 +75,9 @@ class Vigil:
 
 
 class Patroni:
-    def __init__(self, lab: LabCluster, clients: Clients, program: Path) -> None:
+    def __init__(self, lab: LabCluster, clients: Clients, program: Path, timers: Mapping[str, int]) -> None:
         self.lab, self.clients, self._program = lab, clients, program
+        self._timers = timers
         self._etcd = f"{lab.lab.address('n3')}:2379"
         urls = f"--listen-client-urls http://{self._etcd} --advertise-client-urls http://{self._etcd}"
         lab.ask("stop-vigild", node="n3")
@@ -157,7 +158,7 @@ class Patroni:
             "restapi": {"listen": f"{address}:8008", "connect_address": f"{address}:8008"},
             "etcd3": {"host": self._etcd},
             "watchdog": {"mode": "off"},
-            "bootstrap": {"dcs": {**PATRONI_TIMERS, "synchronous_mode": True, "postgresql": {"use_pg_rewind": True}}},
+            "bootstrap": {"dcs": {**self._timers, "synchronous_mode": True, "postgresql": {"use_pg_rewind": True}}},
             "postgresql": {
                 "listen": "0.0.0.0:5432",
                 "connect_address": f"{address}:5432",
@@ -173,19 +174,19 @@ class Patroni:
 
 
 @contextmanager
-def vigil() -> Iterator[Vigil]:
+def vigil(timers: Timers = VIGIL_TIMERS) -> Iterator[Vigil]:
     without_archive = SERVICES["postgresql"]._replace(set_up=partial(postgresql, settings=""))
-    with built(without_archive, timers=VIGIL_TIMERS, interval_s=INTERVAL_S, forgets=False) as site:
+    with built(without_archive, timers=timers, interval_s=INTERVAL_S, forgets=False) as site:
         yield Vigil(site)
 
 
 @contextmanager
-def patroni(program: Path) -> Iterator[Patroni]:
+def patroni(program: Path, timers: Mapping[str, int] = PATRONI_TIMERS) -> Iterator[Patroni]:
     with make_labs() as make:
         lab = make(nodes=3, tie_breaker=TieBreaker.NONE)
         with closing(Clients(lab.lab, stores.Postgresql, INTERVAL_S)) as clients:
             print(sh(lab, "n1", f"{program} --version").strip())
-            yield Patroni(lab, clients, program)
+            yield Patroni(lab, clients, program, timers)
 
 
 @contextmanager

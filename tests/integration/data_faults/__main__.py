@@ -70,9 +70,8 @@ def arguments() -> argparse.Namespace:
     if options.nodes < service.least_nodes:
         parser.error(f"{options.service} needs more nodes; expected --nodes {service.least_nodes}")
     whole = options.service in building.SITES
-    if whole and options.nodes != 2:
-        parser.error(f"{options.service} has two nodes; expected --nodes 2")
-    patterns, last = (plans.YEAR, ("all-clear",)) if whole else (service.all_patterns, ())
+    year = plans.YEAR if options.nodes == 2 else plans.YEAR_OF_THREE
+    patterns, last = (year, ("all-clear",)) if whole else (service.all_patterns, ())
     if options.half_dead and whole:
         parser.error(f"--half-dead is not for {options.service}; expected a database or folders")
     patterns = plans.HALF_DEAD if options.half_dead else patterns

@@ -209,6 +209,9 @@ YEAR = (
     "apply-saved",
 )
 """Each has one step that counts, so that the site is judged after each."""
+_OF_A_PAIR = ("maintain", "update-reboot", "apply-older", "replace", "restore")
+YEAR_OF_THREE = tuple(each for each in YEAR if not each.startswith(_OF_A_PAIR))
+"""The steps that are left out know only one spare."""
 QUORUM = (
     "lag:1 wait:{moment} {loss}:0 wait:{later} wait:{later}",
     "lag:2 wait:{moment} {loss}:0 wait:{later} wait:{later}",

@@ -1,4 +1,4 @@
-"""Installs two machines with systemd, and sets the site up with the commands that a user types."""
+"""Installs machines with systemd, and sets the site up with the commands that a user types."""
 
 from __future__ import annotations
 
@@ -98,7 +98,6 @@ def join(lab: LabCluster, node: str) -> None:
     with subprocess.Popen(invite, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as host:
         sh(lab, node, next((line for line in host.stdout if "--token" in line), "echo no invitation; false"))
         host.communicate()
-    lab.wait_formed()
 
 
 def _form(lab: LabCluster, service: Service) -> None:
@@ -109,8 +108,11 @@ def _form(lab: LabCluster, service: Service) -> None:
     for node in room.nodes:
         install(lab, node, service)
     members = " ".join(f"--node {node}={room.address(node)}" for node in room.nodes)
-    sh(lab, "n1", f"crm cluster init {members} --ping {SWITCH_ADDRESS} --deadtime-ms {room.timers.deadtime_ms}")
-    join(lab, "n2")
+    ping = f"--ping {SWITCH_ADDRESS}" if len(room.nodes) == 2 else ""
+    sh(lab, "n1", f"crm cluster init {members} {ping} --deadtime-ms {room.timers.deadtime_ms}")
+    for node in room.nodes[1:]:
+        join(lab, node)
+    lab.wait_formed()
     power = POWER.format(address=room.power_address, port=room.power_port(), nodes=" ".join(room.nodes))
     lab.crm("n1", "--wait", "configure", "load", "update", "-", text=power)
 

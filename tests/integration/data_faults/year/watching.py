@@ -35,7 +35,7 @@ HEALTH_S = 1.5
 DELIVERY_S = 45
 """Time for which the driver waits for a message that is due."""
 ALL_UP = dict.fromkeys(SERVICES, "up")
-REPAIR = f"""crm cluster update --cancel; crm -F maintenance off; crm -F node online n1; crm -F node online n2
+REPAIR = f"""crm cluster update --cancel; crm -F maintenance off; for n in n1 n2 n3; do crm -F node online $n; done
     crm -F configure apply -f {SAVED} --exactly; crm -F resource clear shop; crm -F resource clear wiki"""
 
 
@@ -219,8 +219,8 @@ class WatchedTrial(Trial):
             if not disk_is_gone and not holds_within(site.limit_s, restored):
                 self._result.wrongs.append(Wrong(Check.LOSS, f"{lost[0]} of {service} is not set aside"))
             site.gone[service].update(each.key for each in lacking(node))
-        spare = site.lab.other(node)
-        await_none(site, Check.COPIES, lambda: f"{spare} lacks files of {service}" if lacking(spare) else "")
+        spares = [each for each in site.nodes if each != node]
+        await_none(site, Check.COPIES, lambda: "; ".join(f"{n} lacks files of {service}" for n in spares if lacking(n)))
 
     def _unwell(self, tidy: bool) -> str:
         """Return the findings that keep health from being good. `tidy`: remove those that wait for a person."""

@@ -122,7 +122,8 @@ class YearTrial(WatchedTrial):
     def _move_shop(self) -> None:
         node, other = self._places("shop")
         self._expect(spared={"db", "wiki"})
-        self._command(node, "resource switchover shop", ALL_UP | {"shop node": other})
+        named = other if self._nodes[2:] else ""
+        self._command(node, f"resource switchover shop {named}", ALL_UP | {"shop node": other})
 
     def _move_wiki(self) -> None:
         self._expect(spared={"db", "shop"})
@@ -137,7 +138,8 @@ class YearTrial(WatchedTrial):
 
     def _standby(self, node: str) -> None:
         other = self._site.lab.other(node)
-        self._command(other, f"--wait node standby {node}", ALL_UP | {f"{name} node": other for name in SERVICES})
+        places = {} if self._nodes[2:] else {f"{name} node": other for name in SERVICES}
+        self._command(other, f"--wait node standby {node}", ALL_UP | places)
 
     def _vacate(self, node: str) -> None:
         self._standby(node)
@@ -337,6 +339,7 @@ class YearTrial(WatchedTrial):
         building.install(site.lab, node, site.service)
         self._script(node, NEW_DATABASE[site.service.process].format(other=other) + "; sync -f /etc")
         building.join(site.lab, node)
+        site.lab.wait_formed()
         self._command(other, f"--wait node online {node}")
 
     def _all_clear(self) -> None:
