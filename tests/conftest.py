@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
+import roomy_disk
 from hypothesis import HealthCheck, settings
 
 # The time of an example depends on the load of the machine, so it has no limit.
@@ -71,6 +72,11 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("filterwarnings", "ignore:This process .* is multi-threaded:DeprecationWarning")
     if config.option.basetemp is None and not hasattr(config, "workerinput"):
         config.option.basetemp = config.stash[_SHORT] = tempfile.mkdtemp(prefix="pytest-", dir="/tmp")
+
+
+@pytest.fixture
+def roomy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shutil, "disk_usage", roomy_disk.usage)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -11,6 +12,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+
+import roomy_disk
 
 from agents.folders import rules
 from agents.folders.copy import Copy
@@ -162,6 +165,7 @@ class Inside:
 
 
 if __name__ == "__main__":
+    shutil.disk_usage = roomy_disk.usage
     node = Inside(*sys.argv[1:])
     for verb, *arguments in map(json.loads, sys.stdin):
         sys.stdout.write(json.dumps(getattr(node, verb)(*arguments)) + "\n")

@@ -20,7 +20,7 @@ PICTURE = "cd /srv/shop; find . -printf '%p %u %g %m %y\\n' | sort; find . -type
 @pytest.fixture(scope="module")
 def shop() -> Iterator[Shop]:
     with make_labs() as make:
-        made = make("kept", systemd=True, kind=Shop)
+        made = make("kept", systemd=True, forgetting_disks=True, kind=Shop)
         assert isinstance(made, Shop)
         made.configure("property stonith-enabled=false")
         made.install("shop.service", "[Service]\nExecStart=/bin/sleep infinity\n")

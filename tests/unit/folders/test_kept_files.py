@@ -13,7 +13,7 @@ from agents.folders.restoring import Here, Restorer, Wish
 from agents.folders.scope import Scope
 from agents.folders.shelves import ASIDE, DELETED, REPLACED, MassDeletion, Shelves
 
-pytestmark = pytest.mark.needs("root", "rsync")
+pytestmark = [pytest.mark.needs("root", "rsync"), pytest.mark.usefixtures("roomy")]
 NOON, WWW = 1_700_006_400, 33
 ALL = Selection()
 
