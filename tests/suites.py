@@ -68,7 +68,7 @@ _ROWS = {
     "recipes": "agents/director agents/routing agents/vrrp crm/keepalived crm/metrics",
     "packages debian-13 dist": "install crm/installation pyproject.toml setup.py constraints.txt",
     "packages storage debian-13 dist": "install/system",
-    "": ". .ci benchmarks docs",
+    "": ". .ci .github benchmarks docs",
 }
 FOLDERS = {folder: tuple(names.split()) for names, folders in _ROWS.items() for folder in folders.split()}
 """The suites that test each source folder, besides `units`. A file without a row has that of its nearest folder."""

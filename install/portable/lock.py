@@ -1,0 +1,45 @@
+"""Writes libraries.lock from pyproject.toml and constraints.txt:  python install/portable/lock.py
+
+The file has the SHA-256 of each wheel that the self-contained packages take, for both architectures.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import tomllib
+from pathlib import Path
+from typing import Any, Final
+
+HERE: Final = Path(__file__).resolve().parent
+ROOT: Final = HERE.parents[1]
+HEAD: Final = "# The libraries of the self-contained packages. lock.py writes this file.\n"
+
+
+def wheels(machine: str) -> list[dict[str, Any]]:
+    """Return the entries of pip's report."""
+    version = re.findall(r"/python-(3\.\d+)", (HERE / "python.lock").read_text(encoding="utf-8"))[0]
+    libraries = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
+    with tempfile.TemporaryDirectory() as unused:
+        command = (
+            *(sys.executable, "-m", "pip", "install", "--quiet", "--dry-run", "--report=-", f"--target={unused}"),
+            *(f"--platform=manylinux2014_{machine}", f"--platform=manylinux_2_17_{machine}", "--only-binary=:all:"),
+            *(f"--python-version={version}", f"--constraint={ROOT / 'constraints.txt'}", *libraries),
+        )
+        return list(json.loads(subprocess.check_output(command))["install"])
+
+
+def main() -> None:
+    hashes: dict[str, set[str]] = {}
+    for wheel in (*wheels("x86_64"), *wheels("aarch64")):
+        pin = "{name}=={version}".format_map(wheel["metadata"]).lower()
+        hashes.setdefault(pin, set()).add(f"--hash=sha256:{wheel['download_info']['archive_info']['hashes']['sha256']}")
+    lines = (f"{pin} {' '.join(sorted(each))}\n" for pin, each in sorted(hashes.items()))
+    (HERE / "libraries.lock").write_text(HEAD + "".join(lines), encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()
