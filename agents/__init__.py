@@ -1,6 +1,11 @@
 """Runs the agents of resources and fence devices, and reads their descriptions.
 
 Read `runner` first. Each class of agents has a module for its conventions: `ocf`, `lsb`, `systemd`, `stonith`,
-`heartbeat`. The agents that come with Vigil are in `ocf/`, `alerts/` and `shipped/`. `sdk/` helps to write new ones,
-and `workbench/` tests them.
+`heartbeat`. The folders have what runs on a node beside the daemon:
+
+Vigil's agents    ocf, alerts, shipped, built_in; director, routing and vrrp for addresses; guests and volumes
+keepers           postgresql, mariadb and folders each run beside a copy of data. replicated has their common rules
+steps of set-ups  application and preparation, for `crm protect` and the wizards
+checks, repairs   conditions, inspections, engines, upkeep
+for authors       sdk helps to write an agent, and workbench tests it
 """

@@ -83,7 +83,7 @@ class Html:
         # Browsers keep scripts and styles. After an update, these need new addresses.
         self._environment.globals["edition"] = int(max(each.stat().st_mtime for each in STATIC.iterdir()))
 
-    def render(self, name: str, **values: Any) -> Markup:
+    def render(self, name: str, /, **values: Any) -> Markup:
         """Return the HTML of a template with these values."""
         return Markup(self._environment.get_template(name).render(**values))
 

@@ -8,6 +8,7 @@ since two types can name each other. The search for cycles ignores them.
 from __future__ import annotations
 
 import ast
+import re
 from functools import cache
 from pathlib import Path
 
@@ -402,3 +403,28 @@ def _walk(name: str, graph: dict[str, set[str]], done: set[str], trail: list[str
     for target in sorted(graph[name]):
         _walk(target, graph, done, [*trail, name])
     done.add(name)
+
+
+def documented() -> dict[str, set[str]]:
+    """Return the names in the last column of the tables in architecture.md, for each folder."""
+    found = {}
+    page = (ROOT / "docs/internals/architecture.md").read_text(encoding="utf-8")
+    for folders, last in re.findall(r"(?m)^\| (`[^|]*) \| .* \| ([^|]*) \|$", page.partition("\n## Remote nodes")[0]):
+        for folder in re.findall(r"`(.+?)(?:/|\.py)`", folders):
+            found[folder.replace("/", ".")] = set(re.findall(r"`([\w.]+)`", last))
+    return found
+
+
+def within(name: str, packages) -> list[str]:
+    return [each for each in packages if f"{name}.".startswith(f"{each}.")]
+
+
+def test_the_table_of_the_architecture_has_each_import() -> None:
+    table, lacking = documented(), set()
+    for module, path in (each for each in modules() if each[0] != "crm"):
+        row = max(within(module, table), key=len)
+        known = {row, *table[row], *FOR_ALL}
+        lacking |= {
+            (row, part_of(each)) for each in imported(module, path) if part_of(each) and not within(each, known)
+        }
+    assert not lacking

@@ -50,17 +50,7 @@ class NodePage:
             if self._name in each.nodes and not each.children
         ]
         cib = read(target)
-        settings = Reader(cib)
         configured = [each for each in cib.iterfind("configuration/nodes/node") if each.get("uname") == self._name]
-        attributes = [
-            (name, secrecy.shown(name, value))
-            for element in configured
-            for name, value in settings.all_own(element, PARAMETERS).items()
-        ] + [
-            (f"capacity: {name}", value)
-            for element in configured
-            for name, value in settings.all_own(element, UTILIZATION).items()
-        ]
         fenced = [each for each in status.fencing if each.target == self._name]
         view = self._html.parts("node.parts.html")
         may, daily = Rights(snapshot, target), self._html.parts("daily.parts.html")
@@ -79,7 +69,7 @@ class NodePage:
             "maintenance": daily.maintenance(node.name, may),
             "running": view.running(here),
             "fenced": view.fenced(fenced[-5:]),
-            "attributes": view.attributes(node.name, attributes, may.edit(*configured)),
+            "attributes": view.attributes(node.name, _attributes(cib, configured), may.edit(*configured)),
             "happened": self._html.parts("resource.parts.html").happened(
                 said(target, [self._name], kinds=["node", "fencing"])
             ),
@@ -88,6 +78,19 @@ class NodePage:
 
     def body(self, parts: Parts) -> str:
         return self._html.render("node.html", parts=parts)
+
+
+def _attributes(cib: _Element, configured: Sequence[_Element]) -> list[tuple[str, str]]:
+    settings = Reader(cib)
+    return [
+        (name, secrecy.shown(name, value))
+        for element in configured
+        for name, value in settings.all_own(element, PARAMETERS).items()
+    ] + [
+        (f"capacity: {name}", value)
+        for element in configured
+        for name, value in settings.all_own(element, UTILIZATION).items()
+    ]
 
 
 def _machine(target: Target, node: NodeStatus) -> dict[str, Any]:

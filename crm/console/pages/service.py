@@ -62,7 +62,8 @@ def parts(
         questions.loss(service),
     )
     how = health(whole)
-    if how is Health.GOOD and any(each.health is Health.WARNING for each in (*answers, *service.findings)):
+    verdicts = {each.health for each in answers}
+    if how is Health.GOOD and (Health.WARNING in verdicts or any(each.health is not how for each in service.findings)):
         how = Health.WARNING
     spares = [each for each in status.spares if each.service == whole.id]
     failed = [each.node for each in reversed(status.failures) if each.service == whole.id]
@@ -95,7 +96,7 @@ def _facts(snapshot: Snapshot, cib: _Element, service: Service) -> Iterator[tupl
     own = [each for each in configured(cib) if each.name in tops]
     yield "Address", list(dict.fromkeys(ip for top in tops for ip in snapshot.addresses.get(top, ())))
     yield "Units", [unit for each in own for unit in each.units]
-    yield "Check", [secrecy.covered(check) for each in own for check in each.checks]
+    yield "Health check", [secrecy.covered(check) for each in own for check in each.checks]
     claimed = [claim for each in own for other in each.others for claim in claims.of(settings, other)]
     for kind, heading in _DATA.items():
         yield heading, [each.value for each in claimed if each.kind is kind]

@@ -203,7 +203,7 @@ def test_every_page_of_the_documentation_is_reached_from_the_readme() -> None:
             if path and "://" not in link:
                 open_.append((page.parent / path).resolve())
     left = {name(page) for page in PAGES} - {name(page) for page in reached}
-    assert {each for each in left if not each.startswith("docs/internals/decisions/")} == set()
+    assert left == set()
 
 
 def test_metrics_of_an_example_exist() -> None:
