@@ -29,7 +29,7 @@ from agents.application.application import Application
 from agents.application.facts import Place
 from agents.conditions.check import SCRIPTS, SETTINGS
 from agents.conditions.replaced import processes_in
-from agents.conditions.settings import digest_of
+from agents.conditions.settings import OWN_COPY, digest_of
 from agents.folders import mounts, stores
 from agents.folders.scope import NEVER_COPIED, Scope, is_within, parent_of
 
@@ -48,7 +48,8 @@ _OF_ONE: Final = re.compile(r"/var/(lib/private|lib|spool)/(?!misc/)[^/]+(?=/)")
 _SCRATCH: Final = re.compile(
     r"(\.?(te?mp|caches?|logs?|run|locks?|pids?)|__pycache__|node_modules|\.?venv|\.git|nohup\.out|core(\.\d+)?"
     r"|(?!\d+\.log$).*[._-](log|out|err)([.-][\d._-]+)?(\.(gz|xz|bz2|zst|old))?|log[._-].*"
-    r"|.*[._-](pid|lock|lck|tmp|swp|pyc|sock)|.*~)",
+    r"|.*[._-](pid|lock|lck|tmp|swp|pyc|sock)|.*~"
+    rf"|.*{OWN_COPY}.*)",
     re.IGNORECASE,
 )
 """Names of files and folders. LevelDB and Kafka keep their data in logs with a number as name."""

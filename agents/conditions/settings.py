@@ -27,13 +27,16 @@ MAX_NAMED: Final = 500
 MAX_DEPTH: Final = 8
 MAX_BYTES: Final = 1 << 20
 """Of a larger file, the size and so many bytes count."""
+OWN_COPY: Final = r"\.(before|from)-vigil\b"
+"""A part of the names of what a set-up keeps beside its original."""
 _SUMS: Final = 1 << 48
 _NO_SETTINGS: Final = ("/run/", "/proc/", "/sys/", "/dev/")
 _UNUSED: Final = re.compile(
     r"(~|\.(bak|backup|old|orig|save|sw[a-p]|tmp|lock|pid|log|pyc|(dpkg|ucf)-\w+|rpm(new|save|orig)))$|\.bak[.-]"
     r"|^(\.?#|\.git$|__pycache__$|README)|[-_]available$"
+    rf"|{OWN_COPY}"
 )
-"""Copies of editors and package managers. What is only available counts through the link that enables it."""
+"""Copies of editors, package managers and Vigil. What is only available counts through the link that enables it."""
 _OF_THE_NODE: Final = re.compile(
     r"/etc(/(hosts|hostname|mailname|machine-id|resolv\.conf|passwd|group|g?shadow|mtab|fstab|localtime|vigil(/.*)?"
     r"|ssl|ssl/certs|ssl/private|pki|default|sysconfig|init\.d|systemd|ssl/certs/ca-certificates\.crt))?"

@@ -20,7 +20,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from agents.conditions.check import Check, Result, stamps
+from agents.conditions.check import Check, Result, is_in, stamps
 from agents.conditions.notes import Notes
 from agents.conditions.obstacle import Obstacle, Unmet
 from agents.conditions.settings import Settings, digest_of
@@ -92,6 +92,9 @@ def judged(
     tests = [own] if own else []
     if line := check.given.get("test"):
         tests.append(Test(("/bin/sh", "-c", line), shown=line, item="settings-test"))
+    mounted = set(check.given.get("provided", ())) - {"/", *check.given.get("mirrored", ())}
+    if comes_later and any(is_in(each, mounted) for each in settings.watched):
+        tests = []  # Some settings are on a disk that only the active node has. That node tests them.
     marks, since_s = settings.marks(notes, time.time())
     programs = [shutil.which(each.words[0], path=SEARCHED) or "" for each in tests]
     named = [path for path in settings.named if tests and not path.startswith(("/run/", "/var/run/", "/tmp/"))]

@@ -13,6 +13,7 @@ import socket
 import struct
 import subprocess
 import tempfile
+import threading
 import warnings
 import xmlrpc.client
 from abc import ABC, abstractmethod
@@ -305,6 +306,14 @@ class Share(Client):
     @contextmanager
     def _session(self) -> Iterator[dict[str, Any]]:
         connections: dict[str, Any] = {}
+
+        def disconnect() -> None:
+            for each in list(connections.values()):
+                each.disconnect(close=False)
+
+        # The library waits for an answer without a time limit.
+        limit = threading.Timer(2 * ANSWER_S, disconnect)
+        limit.start()
         try:
             yield {
                 "username": USER,
@@ -313,8 +322,8 @@ class Share(Client):
                 "connection_cache": connections,
             }
         finally:
-            for each in connections.values():
-                each.disconnect(close=False)
+            limit.cancel()
+            disconnect()
 
 
 class Posts(Client):

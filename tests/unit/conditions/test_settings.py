@@ -87,6 +87,7 @@ def test_another_order_of_the_same_lines_is_a_difference(tmp_path):
 def test_backups_disabled_sites_and_compiled_tables_are_no_difference(tmp_path):
     site = Site(tmp_path, {"a": ""}, {"a": ""})
     site.files["n1"] |= dict.fromkeys(("a~", "a.bak", ".a.swp", "a.dpkg-old", "a.rpmnew", "sites-available/b"), "x")
+    site.files["n1"] |= dict.fromkeys(("d.before-vigil.20270103.174509/a", "d.from-vigil.1f/a"), "x")
     for node in site.files:
         site.files[node] |= {"virtual": "a b", "virtual.db": f"\0{node}"}
     assert not site.findings()
@@ -128,10 +129,10 @@ def test_notes_outlast_the_process_but_not_the_resource(tmp_path):
     assert Settings().marks(Notes(tmp_path / "no/such/folder"), NOW)[1] == 0
 
 
-def tried(tmp_path, kept, script, later=None):
+def tried(tmp_path, kept, script, later=None, **given):
     settings = Settings().add([str(tmp_path / "a.conf")])
     test = trial.Test(("sh", "-c", f"echo >> runs; {script}"), USER, folder=str(tmp_path), shown="shop -t")
-    return trial.judged(Check(Topic.UNIT, "app"), kept, settings, test, later).obstacles
+    return trial.judged(Check(Topic.UNIT, "app", given), kept, settings, test, later).obstacles
 
 
 def test_a_test_runs_when_the_settings_change_and_its_output_stays_on_the_node(tmp_path):
@@ -154,6 +155,13 @@ def test_a_spare_need_not_have_what_comes_with_the_service(tmp_path, said, on_sp
     script = f"echo '{said}' >&2; false"
     assert len(tried(tmp_path, Notes(), script, lambda path: path.startswith("/run/"))) == on_spare
     assert len(tried(tmp_path, Notes(), script)) == 1
+
+
+def test_only_the_active_node_tests_settings_that_are_on_a_volume(tmp_path):
+    folders = [str(tmp_path)]
+    assert not tried(tmp_path, Notes(), "false", lambda path: True, provided=folders)
+    assert tried(tmp_path, Notes(), "false", provided=folders)
+    assert tried(tmp_path, Notes(), "false", lambda path: True, provided=folders, mirrored=folders)
 
 
 def test_the_test_of_a_group_runs_once():
