@@ -278,6 +278,8 @@ class SystemdConvention:
             argv = ("/bin/sh", "-c", STOP_MEMBERS, self._paths.systemctl, unit, *others)
         elif operation.action == "stop-triggered":
             argv = (*argv, *others)
+            if outlives_daemon(unit) and self.is_real():
+                argv = ("/bin/sh", "-c", _STOP_OUT_OF_TURN, *argv)
         elif operation.action == "stop" and outlives_daemon(unit) and self.is_real():
             self._guard(unit, operation.action)
             argv = ("/bin/sh", "-c", _STOP_OUT_OF_TURN, *argv)

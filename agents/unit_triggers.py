@@ -48,15 +48,16 @@ exec "$0" --no-ask-password --quiet {OUT_OF_TURN} stop -- $active "$unit"
 A trigger whose start job waits counts as active.
 systemctl begins a job for each unit in turn. A trigger that is still active would cancel the stop of the unit.
 """
-STOP_MEMBERS: Final = """\
-target=$1 members=
+STOP_MEMBERS: Final = f"""\
+target=$1 members= turn=
 shift
 for each; do
     by=$("$0" show --property=WantedBy,RequiredBy,RequisiteOf,BoundBy,UpheldBy --value -- "$each" | tr -s ' \\n' '\\n\\n' | grep -vxF -e "$target" -e '')
     [ "$by" ] || members="$members $each"
 done
 [ "$members" ] || exit 0
-exec "$0" --no-ask-password --quiet stop -- $members"""  # noqa: E501
+case "$members " in *".socket "* | *".path "*) turn={OUT_OF_TURN} ;; esac
+exec "$0" --no-ask-password --quiet $turn stop -- $members"""  # noqa: E501
 """Shell script that stops the units that only one target pulls in.
 
 Arguments: the target, all units that it pulls in.

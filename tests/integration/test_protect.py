@@ -163,6 +163,19 @@ def test_linked_template_with_socket_on_both_nodes_and_a_second_unit(site: Site)
 
 
 @pytest.mark.extended
+def test_a_service_with_a_socket_moves_at_a_shutdown(site: Site) -> None:
+    site.install("notes.service", f"[Service]\nExecStart=/bin/sleep 9999\n{AT_BOOT}")
+    site.install("notes.socket", "[Socket]\nListenStream=8089\n[Install]\nWantedBy=sockets.target\n")
+    site.sh("n2", "systemctl enable --now notes.socket notes.service && crm --force protect notes")
+    site.sh("n2", "systemctl --no-block start poweroff.target --job-mode=replace-irreversibly", None)
+    site.wait(lambda: site.shows("n1", "notes", "ActiveState") == ["active"], "the service on n1")
+    site.ask("power-off", node="n2")
+    site.ask("power-on", node="n2")
+    site.wait_formed()
+    assert site.place("notes.service") == "n1"
+
+
+@pytest.mark.extended
 def test_a_node_that_was_off_is_prepared_by_the_next_call(site: Site) -> None:
     site.install("late.service", f"[Service]\nExecStart={SERVER} --bind 127.0.0.1 8084\n{AT_BOOT}")
     site.sh("n2", "systemctl enable late")
