@@ -50,26 +50,26 @@ def test_the_page_names_the_cause_of_a_broken_spare_and_a_drill_proves_the_repai
         expect(page.locator("#clients")).to_contain_text(
             f"n2 gets an answer from http://{site.lab.lab.service_address}"
         )
-        expect(page.locator("#failover")).to_contain_text(re.compile(r"(?s)Yes.*n2 has never served it"))
+        expect(page.locator("#failover")).to_contain_text(re.compile(r"Yes.*n2 has never served it", re.S))
         expect(page.locator("#loss")).to_contain_text("Its last changes")
         expect(page.locator("#facts")).to_contain_text("/srv/www")
         expect(page.locator("#journal")).to_contain_text("Started nginx")
         look(page, "service-good")
 
         on(site, "n2", "echo 'bogus on;' > /etc/nginx/conf.d/x.conf")
-        expect(page.locator("#failover")).to_contain_text(re.compile(r"(?s)it stays down.*n2 cannot take over"))
+        expect(page.locator("#failover")).to_contain_text(re.compile(r"it stays down.*n2 cannot take over", re.S))
         expect(page.locator("#findings")).to_contain_text("/etc/nginx/conf.d/x.conf")
-        expect(page.locator("#state")).to_have_class("headline warning")
+        expect(page.locator("#state.warning")).to_be_visible()
         look(page, "service-broken")
         page.locator("#failover").get_by_role("link", name="n2").click()
-        expect(page.locator("#machine")).to_contain_text(re.compile(r"(?s)Vigil \d.*n1: up.* free.*power"))
+        expect(page.locator("#machine")).to_contain_text(re.compile(r"Vigil \d.*n1: up.* free.*power", re.S))
         expect(page.locator("#findings")).to_contain_text("n2 cannot take over")
-        expect(page.locator("#state")).to_have_class("headline warning")
+        expect(page.locator("#state.warning")).to_be_visible()
         look(page, "service-node")
 
         on(site, "n2", "rm /etc/nginx/conf.d/x.conf")
         page.goto("/resource/nginx")
-        expect(page.locator("#state")).to_have_class("headline good")
+        expect(page.locator("#state.good")).to_be_visible()
         press(page, "Run a drill …")
         look(page, "service-drill")
         press(page, "Run a drill of nginx")
@@ -95,7 +95,7 @@ def test_a_finding_is_accepted_on_the_page(site):
         press(page, "Accept this finding")
         page.goto("/resource/nginx")
         expect(page.locator("#findings")).to_contain_text("Accepted")
-        expect(page.locator("#state")).to_have_class("headline good")
+        expect(page.locator("#state.good")).to_be_visible()
         on(site, "n2", "rm /etc/nginx/conf.d/y.conf")
 
 

@@ -1,8 +1,12 @@
 """A few days of a whole site. `make data-faults OPTIONS=site-postgresql` lives the year."""
 
+import time
+
 import pytest
-from data_faults.year import building
+from data_faults.services import sh
+from data_faults.year import building, judge
 from data_faults.year.work import YearTrial
+from test_earlier_version import unpack
 
 from crm.lab.configuration import timers_for
 
@@ -22,3 +26,44 @@ def test_a_site_tells_the_truth_through_a_deployment_a_switchover_a_shutdown_and
 
         told = {(each.code, each.state) for each in site.messages}
         assert {("service-down", "problem"), ("service-down", "resolved")} <= told
+
+
+@pytest.mark.needs("commit:f46240c8")
+def test_a_site_of_the_last_release_upgrades_with_an_open_alert_and_set_aside_files(monkeypatch):
+    """Python takes the release's code on each node that has the link /opt/earlier."""
+    monkeypatch.setenv("PYTHONPATH", "/opt/earlier")
+    monkeypatch.chdir("/")
+
+    def prepare(lab):
+        code = unpack(lab, "f46240c8")
+        for node in lab.lab.nodes:
+            sh(lab, node, f"ln -s {code} /opt/earlier")
+
+    with building.built(building.SITES["site-postgresql"], 2, timers_for(6000), 300, prepare) as site:
+        lab, home = site.lab, site.holder("shop")
+
+        def trial(line):
+            site.judged = time.time()
+            result = YearTrial(site, line).run()
+            assert not result.wrongs, "\n".join((*result.diary, *map(str, result.wrongs)))
+
+        def told():
+            return [(each.code, each.state) for each in site.messages]
+
+        sh(lab, lab.other(home), "echo by hand > /srv/shop/note")
+        lab.wait(lambda: ("data-kept-aside", "problem") in told(), "0.4.0 tells nothing", 300)
+        before = told()
+        for node in (lab.other(home), home):
+            assert "0.4.0" in sh(lab, node, "crm version")
+            sh(lab, node, f"crm --wait node standby {node}; crm cluster stop; rm /opt/earlier; crm cluster start")
+            lab.wait_formed()
+            sh(lab, node, f"crm --wait node online {node}")
+            safe = 'crm status --json | grep -c \'"progress": "\\(current\\|follows\\)\' || true'
+            lab.wait(lambda node=node, safe=safe: sh(lab, node, safe).strip() == "3", f"{node} does not catch up", 300)
+        assert "0.4.0" not in sh(lab, home, "crm status") and not lab.fenced_since(0)
+        assert told() == before
+        sh(lab, home, "crm files restore shop --aside; crm resource renew-defaults")
+        assert sh(lab, site.holder("shop"), "cat /srv/shop/note").strip() == "by hand"
+        lab.wait(lambda: not judge.open_incidents(site.messages[:]), "the alert is not resolved", 300)
+        trial("switchover:1")  # Its judge looks for all rows and files since the set-up.
+        trial("crash:0 served")

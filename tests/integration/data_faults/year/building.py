@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -100,13 +100,14 @@ def join(lab: LabCluster, node: str) -> None:
         host.communicate()
 
 
-def _form(lab: LabCluster, service: Service) -> None:
+def _form(lab: LabCluster, service: Service, prepare: Callable[[LabCluster], object]) -> None:
     room = lab.lab
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", room.shared / "key"], check=True)
     (room.shared / "release").write_text("1\n")
     (room.shared / "password").write_text("the password of the backup\n")
     for node in room.nodes:
         install(lab, node, service)
+    prepare(lab)
     members = " ".join(f"--node {node}={room.address(node)}" for node in room.nodes)
     ping = f"--ping {SWITCH_ADDRESS}" if len(room.nodes) == 2 else ""
     sh(lab, "n1", f"crm cluster init {members} {ping} --deadtime-ms {room.timers.deadtime_ms}")
@@ -118,13 +119,19 @@ def _form(lab: LabCluster, service: Service) -> None:
 
 
 @contextmanager
-def built(service: Service, nodes: int, timers: Timers, limit_s: float) -> Iterator[WholeSite]:
-    """Yield the site with this database. Its clients have begun."""
+def built(
+    service: Service,
+    nodes: int,
+    timers: Timers,
+    limit_s: float,
+    prepare: Callable[[LabCluster], object] = lambda _: None,
+) -> Iterator[WholeSite]:
+    """Yield the site with this database. Its clients have begun. `prepare` runs before the cluster exists."""
     with make_labs() as make, ExitStack() as stack:
         lab = make(nodes=nodes, timers=timers, power_on=False, systemd=True, forgetting_disks=True)
         lab.lab = Servers(*(getattr(lab.lab, each.name) for each in dataclasses.fields(Lab)))
         messages = stack.enter_context(outside.chat(lab.lab))
-        _form(lab, service)
+        _form(lab, service, prepare)
         service.set_up(lab)
         sh(lab, "n1", SET_UP)
         visitors = {
