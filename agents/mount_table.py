@@ -23,10 +23,8 @@ def read(table: Path = Path("/proc/self/mountinfo")) -> dict[str, Mount]:
     found = {}
     for words in (line.split(b" ") for line in table.read_bytes().splitlines()):
         kind, source = words[words.index(b"-", 6) + 1 :][:2]
-        point = _unescaped(words[4])
-        found[point] = Mount(
-            point, words[2].decode(), os.fsdecode(kind), _unescaped(source), words[5].startswith(b"rw")
-        )
+        point = unescaped(words[4])
+        found[point] = Mount(point, words[2].decode(), os.fsdecode(kind), unescaped(source), words[5].startswith(b"rw"))
     return found
 
 
@@ -35,5 +33,5 @@ def of(mounts: Mapping[str, Mount], path: str) -> Mount | None:
     return next((mounts[each] for each in (path, *map(str, PurePath(path).parents)) if each in mounts), None)
 
 
-def _unescaped(word: bytes) -> str:
+def unescaped(word: bytes) -> str:
     return os.fsdecode(word.decode("unicode_escape").encode("latin-1"))  # A blank is \040 there.

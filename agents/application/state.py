@@ -1,7 +1,8 @@
 """Finds the places in which an application keeps state that does not follow it.
 
 Theory of operation. A place is firm if it is meant for state: the unit declares it, the package has it below /var/lib,
-or a process has a file there open for writing. One file with data makes it a finding.
+a process has a file there open for writing, or a link in other state leads there.
+One file with data makes it a finding.
 
 Other places are only named, by the unit or in its settings. They may have code that is deployed to each node. So
 they count only if a file there has changed while the unit ran, and the nodes then have different files.
@@ -121,7 +122,25 @@ class State:
         for path in self._open:
             if self._is_data(path) and not self._is_scratch(path) and not self._application.follows(path):
                 found.setdefault(_place_of(path), f"{os.path.basename(path)} is open for writing")
+        for link in (one for each in {*found, *self._followed} for one in self._links_in(each)):
+            for path in filter(os.path.isdir, self._possible([_target(link)])):
+                if not self._application.follows(path) and not self._has_code(path):
+                    found.setdefault(path, f"the link {link} leads there")
         return found
+
+    def _links_in(self, place: str) -> Iterator[str]:
+        """Yield the links of a place. A mirror or a volume carries them without their targets."""
+        waiting, seen = deque([place] if self._is_data(place) else ()), 0
+        while waiting and seen < MAX_ENTRIES:
+            entries = _entries(waiting.popleft())
+            seen += len(entries)
+            for entry in (each for each in entries if not each.is_file(follow_symlinks=False)):
+                if _is_scratch_name(entry.name) or entry.path in self._mounts:
+                    continue
+                if entry.is_symlink():
+                    yield entry.path
+                else:
+                    waiting.append(entry.path)
 
     def _of_package(self) -> dict[str, str]:
         package = self._application.package
@@ -136,10 +155,17 @@ class State:
             (writable, "ReadWritePaths= names it"),
             (self._of_package(), "its package has it"),
         ):
-            for path in (os.path.realpath(each) for each in paths if self._is_data(each)):
-                is_place = self._is_data(path) and not (_PROGRAMS.match(path) or _OF_MANY.fullmatch(path))
-                if is_place and not self._is_scratch(path) and not self._is_code(path):
-                    yield from [(path, why)] if os.path.isdir(path) or os.path.isfile(path) else ()
+            yield from ((path, why) for path in self._possible(paths) if os.path.isdir(path) or os.path.isfile(path))
+
+    def _possible(self, paths: Iterable[str]) -> Iterator[str]:
+        """Yield the real names of those paths that can have the state of one application."""
+        for path in (os.path.realpath(each) for each in paths if self._is_data(each)):
+            is_place = self._is_data(path) and not (_PROGRAMS.match(path) or _OF_MANY.fullmatch(path))
+            if is_place and not self._is_scratch(path) and not self._is_code(path):
+                yield path
+
+    def _has_code(self, place: str) -> bool:
+        return any(is_within(each, place) for each in (*self._application.unit.files, *self._application.unit.programs))
 
     def _parts(self, path: str) -> Iterator[str]:
         """Yield a place, or what is left of it beside the folders in it that follow."""
@@ -161,9 +187,7 @@ class State:
         sizes = sorted((name, each.st_size) for name, each in listed.items())
         small = [name for name, size in sizes if size <= SMALL_BYTES][:MAX_READ]
         folders = [each.path for each in _entries(path) if each.is_dir(follow_symlinks=False)]
-        has_code = any(
-            is_within(each, path) for each in (*self._application.unit.files, *self._application.unit.programs)
-        )
+        has_code = self._has_code(path)
         # A server that runs as root writes for its users.
         owners = {_owner(each) for each in (path, *folders[:MAX_PLACES])} - {0}
         writable = bool(owners & self.accounts if self.accounts else owners) and not has_code
@@ -273,6 +297,12 @@ def _entries(folder: str) -> list[os.DirEntry[str]]:
     with suppress(OSError), os.scandir(folder) as entries:
         return sorted((each for each, _ in zip(entries, range(MAX_ENTRIES), strict=False)), key=lambda each: each.name)
     return []
+
+
+def _target(link: str) -> str:
+    with suppress(OSError):
+        return os.path.normpath(os.path.join(parent_of(link), os.readlink(link)))
+    return link
 
 
 def _head(path: str) -> bytes:

@@ -50,7 +50,13 @@ def judge(point: str, disk: os.statvfs_result, *, warned: bool = False) -> Obsta
     else:
         return None
     cause = f"the disk of {point} is {'full' if full else 'nearly full'}: {rest}"
-    return Obstacle(Unmet.DISK_FULL if full else Unmet.DISK_LOW, cause, "make room", f"df {option} {point}", point)
+    volume = _volume_at(point)
+    remedy = (
+        ("make room, or enlarge it", f"crm data grow {volume} SIZE")
+        if volume
+        else ("make room", f"df {option} {point}")
+    )
+    return Obstacle(Unmet.DISK_FULL if full else Unmet.DISK_LOW, cause, *remedy, point)
 
 
 def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection[str] = ()) -> list[Obstacle]:
@@ -81,6 +87,13 @@ def _ask_file_system(path: str) -> None:
     except OSError as error:
         if error.errno == errno.EIO:
             raise
+
+
+def _volume_at(point: str) -> str:
+    """Return the name of the volume of `crm protect --data` that is mounted there, or ""."""
+    mounts = mount_table.read(MOUNTINFO)
+    same = (Path(each.point) for each in mounts.values() if point in mounts and each.device == mounts[point].device)
+    return next((each.name for each in same if each.match("/run/vigil-volumes/mounts/*")), "")
 
 
 def _was_writable(point: str) -> bool:

@@ -60,6 +60,8 @@ class Volume(Agent):
         seal = content.seal_of(self.volume)
         if lacking := [each for each in folders if each not in seal.get("folders", ())]:
             raise AgentFailure(f"the volume has no complete copy of {lacking[0]}")
+        if omitted := content.used_folders(self.volume).difference(folders):
+            raise AgentFailure(f"the volume has the current data of {min(omitted)}; add that to the parameter folders")
         owners.remount(root, seal)
         if folders:
             content.mark_used(self.volume, folders)

@@ -52,14 +52,14 @@ def seal_of(name: str) -> dict[str, dict[str, int]]:
 
 def mark_used(name: str, folders: Sequence[str]) -> None:
     """Note on the volume, and on this node, that the service's data are there."""
-    if not set(folders) <= (used := _used(name)):
+    if not set(folders) <= (used := used_folders(name)):
         records.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
     if (record := records.find(name)) and not record.used:
         records.save(replace(record, used=True))
 
 
 def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
-    root, used = enter(order.name), _used(order.name)
+    root, used = enter(order.name), used_folders(order.name)
     for each in used.intersection(order.folders):
         raise Obstacle(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
     seal = {**seal_of(order.name), "folders": dict.fromkeys(used, 1)} if used else {}
@@ -143,7 +143,7 @@ def kept_beside(folders: Sequence[str]) -> list[str]:
     return sorted(str(each) for place in places for each in place.parent.glob(f"{glob.escape(place.name)}.{ASIDE}.*"))
 
 
-def _used(name: str) -> set[str]:
+def used_folders(name: str) -> set[str]:
     with suppress(FileNotFoundError):
         return set(json.loads((root_of(name) / USED).read_bytes()))
     return set()

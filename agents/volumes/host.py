@@ -10,7 +10,7 @@ import re
 import shutil
 import socket
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -65,14 +65,18 @@ def inspect(order: Order) -> Host:
     return _with_device(found, order) if order.device else found
 
 
-def lasting() -> Iterator[Condition]:
-    """Yield the conditions of this node's volumes that no longer hold."""
+def lasting(configured: Collection[str]) -> Iterator[Condition]:
+    """Yield the conditions of this node's volumes that no longer hold. `configured`: the cluster's DRBD resources."""
     if not (found := records.every()):
         return
     for text in _problems():
         yield Condition(Unmet.HOST_UNFIT, text, item=re.sub(r"\W+", "-", text)[:24])
     for record in found:
         volume = record.volume
+        if record.guarded and volume.resource not in configured:
+            cause = f"the configuration has no volume {volume.name}, but {volume.store} may have its only current data"
+            yield Condition(Unmet.BAD_SETTING, cause, "See Leftovers in", "crm help guide/data", item=volume.resource)
+            continue
         needed = [records.resource_file(volume), *([Path(volume.disk)] if record.stage == records.Stage.MADE else [])]
         for path in (each for each in needed if not each.exists()):
             cause = f"the volume {volume.name} needs {path}, which is missing"

@@ -129,6 +129,12 @@ def _emptied(root: _Element, scope: Scope) -> Iterator[Problem]:
         yield Problem(Kind.EMPTIED, refusal, "emptied", "", f"the change removes {gone}", Severity.ERROR)
 
 
+def _volumes(root: _Element, scope: Scope) -> Iterator[Problem]:
+    from crm.editing.review.volumes import separations
+
+    return _reported(separations(scope.edit.base, root) if scope.edit else ())
+
+
 def _grammar(root: _Element, scope: Scope) -> Iterator[Problem]:
     return _reported(verify.verify(root), Kind.INVALID)
 
@@ -264,6 +270,7 @@ CHECKS: Final = (
     Check("agents", _agents, Use.EDIT | Use.STATEMENT | Use.VERIFY, needs_valid=False),
     Check("named resources", _named_resources, Use.EDIT | Use.VERIFY),
     Check("roles", _roles, Use.EDIT | Use.VERIFY),
+    Check("volumes", _volumes, Use.EDIT),
     Check("versions", _versions, Use.EDIT | Use.VERIFY),
     Check("without effect", _without_effect, Use.EDIT),
     Check("traps", _traps, Use.ADVICE),

@@ -196,11 +196,11 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     review = Review(cib, configuration.root, cluster=target, erased=configuration.erased)
     refused, told = Client.CONSOLE.kinds(Stance.REFUSES), Client.CONSOLE.kinds(Stance.WARNS) - {Kind.OTHERS}
     command = short_command(draft) or "crm configure edit"
-    wrong = tuple(each.text for each in review.problems(refused)) or tuple(
+    mended = [each for each in review.problems() if work and each.code in work.settled]
+    wrong = tuple(each.text for each in review.problems(refused) if each not in mended) or tuple(
         f"{each.text} To do it all the same: {command}" for each in review.costs(refused)
     )
     warned = review.problems(told - {Kind.RISK}) if wrong else (*review.problems(told), *review.costs(told))
-    mended = [each for each in review.problems() if work and each.code in work.settled]
     warnings = tuple(each.text for each in warned if each not in mended)
     warnings += work.warnings if work else ()
     lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])

@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Final
 
 from agents.conditions.check import Check, Result, Topic, stamps
 from agents.conditions.obstacle import Cause, Obstacle, Unmet
+from agents.known import Kind
 from agents.volumes import host as volumes
 from crm.api.client import Client, socket_path
-from crm.cib import xml
+from crm.cib import claims, xml
+from crm.cib.settings import Reader
 from crm.fence_setup import machine
 from crm.node_checks import drbd_handlers, processes, usable
 from crm.verbs import callers, fencing, secrets
@@ -49,13 +51,15 @@ def of_node(target: Target, run_dir: str | None, program: str = "crm") -> Iterat
     for text in wrong_files(target, run_dir):
         yield Obstacle(Unmet.BAD_SETTING, text, "Correct it before this node restarts.")
     commands = callers.commands_folder(run_dir)
-    configured = callers.of_cluster(read(target), node_paths(run_dir), (commands,))
+    cib = read(target)
+    configured = callers.of_cluster(cib, node_paths(run_dir), (commands,))
     calls = {f"{xml.describe(element)}: {call}": call for element, call in configured}
     for text, call in (calls | {str(call): call for call in callers.of_machine((commands,))}).items():
         yield Obstacle(Unmet.BAD_SETTING, text, call.cure, item=call.caller)
     for text in (*drbd_handlers.problems(commands), *drbd_handlers.misfits()):
         yield Obstacle(Unmet.BAD_SETTING, text, "It needs no restart: crm help recipes/drbd")
-    yield from volumes.lasting()
+    settings = Reader(cib)
+    yield from volumes.lasting({claims.first(settings, each, Kind.DRBD_RESOURCE) for each in cib.iter("primitive")})
     yield from machine.lasting()
 
 

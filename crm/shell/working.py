@@ -15,6 +15,7 @@ from agents.secrecy import covered
 from crm.commands.costs import Problem
 from crm.editing import difference
 from crm.editing.configuration import Configuration
+from crm.policy import parts
 from crm.shell import changes, for_programs
 from crm.shell.session import Done, ShellError
 from crm.work import driver
@@ -153,8 +154,9 @@ def _consent(dialog: Dialog, found: _Reviewed) -> None:
     # A member that is deleted belongs to no group in the cluster's plan.
     tops = (each for each in cib.iterfind("configuration/resources/*") if each.get("id") == name)
     members = (member.get("id", "") for top in tops for member in top.iter("primitive"))
+    planned = parts.outside(found.configuration.root, (name,))
     with dialog.shell.forcing(not dialog.asks_about_edit):
-        changes.tell_plan(dialog.shell, found.configuration, named=(name, *members))
+        changes.tell_plan(dialog.shell, found.configuration, named=(name, *members, *planned))
 
 
 def _perform(dialog: Dialog, work: Work) -> Report:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 
 import pytest
 from rig import MACHINES, Rig, until
@@ -21,6 +22,11 @@ from volume_service import (
 )
 
 pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.timeout(7200)]
+_USES_BY_THE_KERNEL = """set -e; cd /srv/data
+mkfs.ext4 -q image 2M; mount -o loop image /mnt; (cd /mnt; setsid -f sleep 9999 &> /dev/null)
+dd if=/dev/zero of=swap bs=1M count=1; mkswap -q swap; swapon swap
+mkdir inner; mount -t tmpfs none inner
+"""
 
 
 def three(rig: Rig) -> None:
@@ -49,9 +55,22 @@ def add_a_folder(rig: Rig, client: Client) -> None:
     assert "Folders" not in rig.run("n2", "crm configure show")
     rig.run("n2", "cd /srv/data && setsid -f bash -c 'trap : TERM HUP; while :; do sleep 99; done' &> /dev/null")
     rig.run("n2", "setsid -f unshare -m sleep 9999 &> /dev/null")
+    rig.run("n2", _USES_BY_THE_KERNEL)
     move(rig, client, "n1")
+    rig.run("n1", "cd /srv/data && rm -r image swap inner")
     assert_whole(rig, "n1")
     assert not rig.fencings() and rig.attempt("n1", "crm cluster health | grep -i 'n3.*drbd'").returncode
+
+
+def roll_back_over_that_folder(rig: Rig, client: Client) -> None:
+    line = "crm --force --wait resource param rows-data set folders "
+    rig.attempt("n1", line + "/srv/data")
+    settle(rig)
+    assert "has the current data of /srv/more files" in rig.attempt("n1", "COLUMNS=300 crm status").stdout
+    assert all(rig.attempt(node, "systemctl is-active rows").returncode for node in ("n1", "n2"))
+    rig.attempt("n1", line + shlex.quote("/srv/data '/srv/more files'"))
+    rig.run("n1", "crm --wait resource cleanup rows-data")
+    assert_whole(rig, client.server())
 
 
 def grow(rig: Rig, client: Client) -> None:
@@ -146,6 +165,7 @@ def replace_a_node(rig: Rig, client: Client) -> None:
 YEAR = (
     change_over_from_a_mirror,
     add_a_folder,
+    roll_back_over_that_folder,
     grow,
     compare_and_repair,
     choose_the_side_that_serves,

@@ -20,7 +20,7 @@ from crm.verbs.replication import size_text
 from crm.verbs.resources import state_in
 from crm.verbs.target import edit
 from crm.wizards.recipes import WizardError
-from crm.work.plan import Action, Run, Work
+from crm.work.plan import Action, Report, Run, Work
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -68,9 +68,15 @@ def plan(target: Target, cib: _Element, subject: Subject, parts: Parts, new: Seq
         yield replace(protecting, undo=unpin, owners=holders)
         yield from move.actions("in", lambda run: nodes.change(run.target, home, "cancel", order))
 
+    def prove(run: Run) -> Report:
+        # Before the switch, this guard would keep the spare from serving if the addition is given up.
+        for spare in set(subject.nodes) - {home}:
+            nodes.change(run.target, spare, "guard", subject.order)
+        return subject.prove(run)
+
     resources.serve(cib, parts.name, name, subject.order.folders)
     step = f"{home} copies {', '.join(new)} ({size_text(needed)}) onto the volume, and keeps the original."
-    return subject.work((step,), subject.interruption, tuple(actions()), switch)
+    return replace(subject.work((step,), subject.interruption, tuple(actions()), switch), proof=prove)
 
 
 def giving_up(subject: Subject, parts: Parts) -> Work:

@@ -27,6 +27,7 @@ from agents.systemd import unit_name
 from agents.volumes.facts import Host, Order
 from crm.editing import elements
 from crm.editing.configuration import Configuration
+from crm.editing.review import volumes
 from crm.editing.review.dependencies import Dependencies
 from crm.protect import obstacles
 from crm.protect.data import choices, moving, nodes, resources, subject
@@ -135,6 +136,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     return replace(
         rest,
         line=shlex.join(("crm", "unprotect", name)),
+        settled=rest.settled | {volumes.CODE},
         steps=(*steps, *rest.steps),
         questions=(*questions, *rest.questions),
         actions=(*back.actions(), *rest.actions),

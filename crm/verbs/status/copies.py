@@ -63,6 +63,8 @@ def bans(data: Copies) -> Iterator[Finding]:
         )
         if runs and data.volume:
             repair = f"Repair the replication link, if crm data status {data.volume} shows no resync"
+        if runs and not any(node.name in ban.banned for node in data.running):
+            repair = f"Let DRBD run on the other node again; crm why {data.clone.id} says why it does not"
         if _split(data):
             repair = "Resolve the split brain, as crm status describes"
         remedy = Step(f"{repair}. DRBD removes the constraint by itself when all nodes have the data.")

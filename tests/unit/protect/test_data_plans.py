@@ -84,7 +84,7 @@ class Serving(Cluster):
 
     def step(self, name, step, order):
         self.steps.append(f"{step} {name}")
-        if step in ("guard", "unguard"):
+        if step in ("guard", "unguard", "put_back"):
             self.guards[name] = order.folders if step == "guard" else ()
         if list(order.folders) == [MORE] and step.endswith("_in"):
             assert MORE not in self.folders
@@ -299,3 +299,30 @@ def test_forgotten_state_of_a_service_with_a_volume_is_not_sent_to_the_mirror(mo
     about = {"conditions": {"n2": [{**row, "obstacles": [], "answered": []}]}}
     (found,) = Results(state_in(Serving(monkeypatch).cib), about).found()
     assert found.obstacle.command == "crm protect shop --as-proposed"
+
+
+def test_the_spare_guards_a_further_folder_too(monkeypatch):
+    cluster = Serving(monkeypatch)
+    assert crm(ADD) == 0 and all(MORE in cluster.guards[node] for node in ("n1", "n2"))
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("resource param shop-data set folders /srv/other", "/srv/shop are only on the volume shop"),
+        ("configure delete shop-with-data", "shop.service would no longer follow"),
+        ("configure delete shop", "shop.service would no longer follow"),
+    ],
+)
+def test_an_edit_does_not_separate_an_application_from_its_data(monkeypatch, capsys, line, expected):
+    cluster = Serving(monkeypatch)
+    assert crm("--force protect shop --ip 192.0.2.50") == 0
+    assert crm("resource stop shop") == 0
+    assert crm(line) == 1 and expected in said(capsys) and cluster.folders == ("/srv/shop",)
+
+
+def test_the_commands_that_move_data_warn_of_nothing_else(monkeypatch, capsys):
+    Serving(monkeypatch)
+    assert crm("--force unprotect shop") == 0
+    text = said(capsys)
+    assert "only on the volume" not in text and "would stop or move" not in text

@@ -2,7 +2,7 @@
 
 import pytest
 
-from agents.application import discovery, units
+from agents.application import discovery, state, units
 from agents.application.facts import Unit
 
 SHOP = {"Id": "shop.service", "StateDirectory": "shop", "User": "shopper", "ConsistsOf": "feed.service"}
@@ -46,3 +46,17 @@ def test_companions_share_a_name_a_user_or_a_folder(found):
 
 def test_cron_jobs_are_named_until_they_ask_for_the_active_node(found):
     assert [each.rpartition("/")[2] for each in found.cron_jobs] == ["by-folder", "script", "shopper"]
+
+
+def test_a_folder_behind_a_link_is_state_that_does_not_follow(found, tmp_path, monkeypatch):
+    monkeypatch.setattr(state.State, "_is_data", lambda *_: True)
+    monkeypatch.setattr(state.State, "_is_scratch", lambda *_: False)
+    for name in ("data/site/own", "big", "old"):
+        (tmp_path / name).mkdir(parents=True)
+    links = {"uploads": "../../big", "logs": "../../old", "current": "own", "theme": "/usr/lib", "gone": "/srv/none"}
+    for name, target in links.items():
+        (tmp_path / "data/site" / name).symlink_to(target)
+    followed = [str(tmp_path / "data"), str(tmp_path / "big")]
+    (place,) = discovery.belongings("shop.service", followed[:1]).places
+    assert place.path == followed[1] and place.firm and "site/uploads leads there" in place.why
+    assert not discovery.belongings("shop.service", followed).places

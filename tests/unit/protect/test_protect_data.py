@@ -201,7 +201,7 @@ def _without_machines(monkeypatch):
     monkeypatch.setattr(proof, "report", lambda *_, **__: Report(()))
     monkeypatch.setattr(giving.Return, "prove", lambda *_: Report(()))
     monkeypatch.setattr(catching_up, "wait", lambda obstacle, *_: obstacle())
-    monkeypatch.setattr(problems, "CHECKS", [each for each in problems.CHECKS if each.name == "grammar"])
+    monkeypatch.setattr(problems, "CHECKS", [each for each in problems.CHECKS if each.name in ("grammar", "volumes")])
 
 
 def assert_serves(cluster):

@@ -254,8 +254,14 @@ def test_a_node_with_a_volume_repeats_its_checks(monkeypatch):
     monkeypatch.setattr(host.subprocess, "call", lambda _: 1)
     monkeypatch.setattr(host, "next_kernel", lambda: "6.12.0")
     monkeypatch.setattr(disks, "module_version", lambda *other: None if other else 8)
-    assert not list(host.lasting())
+    assert not list(host.lasting([VOLUME.resource]))
     records.save(Record(VOLUME, Stage.MADE, ["shop.service"]))
-    said = "\n".join(map(str, host.lasting()))
+    said = "\n".join(map(str, host.lasting([VOLUME.resource])))
     for text in ("6.12.0, which boots next", "vigil-shop.res", "vigil-shop.loop", "can start without its data"):
         assert text in said
+
+
+def test_a_volume_that_the_configuration_has_lost_is_reported():
+    records.save(Record(VOLUME, Stage.MADE, guarded=True))
+    assert "only current data" in str(list(host.lasting([])))
+    assert "only current data" not in str(list(host.lasting([VOLUME.resource])))
