@@ -45,4 +45,6 @@ class Heap:
         if self._collects and (began_s := time.monotonic()) >= self._collect_at_s:
             gc.collect()
             self._collect_at_s = began_s + (time.monotonic() - began_s) / COLLECTING_SHARE
+        elif self._collects:  # Otherwise the garbage of the last burst would stay as long as the cluster is idle.
+            self.worked()
         release_free_memory()

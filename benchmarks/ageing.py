@@ -29,8 +29,8 @@ from crm.lab.layout import Lab
 EVENTS_IN_A_CYCLE = 40
 LOOKS = 10
 MAX_GROWTH_MIB = 2.0
-REST_S = 3
-"""The daemons return free memory a moment after their work."""
+REST_S = 15
+"""The daemons return free memory after their work. The crm waits up to 100 times as long as a collection takes."""
 WAIT_MS = 120_000
 QUESTIONS = ("status", "cib.query", "events.recent", "metrics", "attribute.query")
 RESOURCE = """<primitive id="{0}" class="ocf" provider="vigil" type="Dummy">

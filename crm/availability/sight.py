@@ -112,6 +112,10 @@ class Sight:
         ended = self._may_serve(service, before) and not self._may_serve(service, role)
         if service not in self._endings and (ended or (role is Role.FAILED and before is not role)):
             self._endings[service] = self._explain(node, history)
+        if not roles:
+            del self._roles[service]
+            if not self.services.configured(service):  # A deleted service stops after it was forgotten.
+                self.forget(service)
         return role is not before
 
     def forget(self, service: str) -> None:

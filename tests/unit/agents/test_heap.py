@@ -2,7 +2,9 @@
 
 import asyncio
 import gc
+import itertools
 import weakref
+from types import SimpleNamespace
 
 from agents import heap
 
@@ -27,3 +29,19 @@ def test_a_burst_ends_with_a_search_for_garbage(monkeypatch):
         assert asyncio.run(is_freed())
     finally:
         gc.enable()
+
+
+def test_a_search_that_is_not_due_yet_is_made_later(monkeypatch):
+    clock, searches = itertools.count(), asyncio.Queue()
+    monkeypatch.setattr(heap, "REST_S", 0)
+    monkeypatch.setattr(heap, "time", SimpleNamespace(monotonic=lambda: next(clock)))
+    monkeypatch.setattr(heap, "gc", SimpleNamespace(collect=lambda: searches.put_nowait(next(clock))))
+
+    async def two_bursts():
+        own = heap.Heap(collects=True)
+        own.worked()
+        first = await searches.get()
+        own.worked()
+        return await searches.get() - first
+
+    assert asyncio.run(two_bursts()) > 1 / heap.COLLECTING_SHARE
