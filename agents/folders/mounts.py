@@ -22,6 +22,7 @@ from agents.folders.ledger import Ledger
 from agents.folders.scope import Scope, is_within, parent_of
 
 VISIT_S: Final = 3600
+FSTAB: Final = "/etc/fstab"
 _MOUNTINFO: Final = Path("/proc/self/mountinfo")
 _REMOTE: Final = re.compile(r"nfs|cifs|smb|fuse|autofs|ceph|9p|virtiofs|gfs2|ocfs2")
 
@@ -75,7 +76,7 @@ def lacks_files(scope: Scope, point: str, ledger: Ledger) -> bool:
 
 def missing(scope: Scope, known: Collection[str] = ()) -> list[str]:
     """Return the mount points of the folders that are `known` or in fstab(5), and have no file system now."""
-    listed = (point.rstrip("/") for point, _, options in _table("/etc/fstab") if "noauto" not in options.split(","))
+    listed = (point.rstrip("/") for point, _, options in _table(FSTAB) if "noauto" not in options.split(","))
     return sorted(point for point in {*known, *listed} - mounted().keys() if point and matters(scope, point))
 
 
@@ -95,7 +96,7 @@ class Disks:
 
     @cached_property
     def _own(self) -> set[str]:
-        listed = {point for point, _, options in _table("/etc/fstab") if "noauto" not in options.split(",")}
+        listed = {point for point, _, options in _table(FSTAB) if "noauto" not in options.split(",")}
         local = {point: kind for point, kind in self._kinds.items() if not _REMOTE.match(kind)}
         return {"/", *(point for point, kind in local.items() if point in listed or kind == "zfs")}
 

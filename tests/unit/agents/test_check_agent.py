@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import signal
 import subprocess
 from dataclasses import dataclass
@@ -64,6 +65,18 @@ def test_a_command_that_hangs_has_failed_and_the_check_goes_on(node: Node) -> No
     assert node.run("stop", hang).ok
     assert node.told[3:] == ["-D"]
     assert node.run("monitor", hang).rc == OcfCode.NOT_RUNNING
+
+
+@pytest.mark.parametrize(("command", "limit", "hangs"), [("tail -f /dev/null", "1", True), ("exit 125", "16", False)])
+def test_the_code_125_of_uutils_timeout_is_a_hang_only_at_the_limit(
+    node: Node, command: str, limit: str, hangs: bool
+) -> None:
+    stand_in = node.folder / "timeout"
+    stand_in.write_text(f'#!/bin/sh\ntouch "$0.used"\n{shutil.which("timeout")} "$@" || exit 125\n')
+    stand_in.chmod(0o755)
+    result = node.run("start", command, timeout=limit)
+    assert result.ok and node.told == ["-U 0"] and stand_in.with_suffix(".used").exists()
+    assert ("did not end within" in result.stderr) is hangs
 
 
 def test_a_check_starts_while_its_command_hangs(node: Node) -> None:

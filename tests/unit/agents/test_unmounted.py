@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from agents import hints, unmounted
+from agents.folders import mounts
+from agents.folders.scope import Scope
 from agents.hints import Failure
 
 FSTAB = """\
@@ -41,6 +43,15 @@ def test_a_folder_of_the_service_is_not_mounted(
     given = {name: value.replace("SHOP", str(tmp_path / "shop.conf")) for name, value in parameters.items()}
     found = asyncio.run(unmounted.unmounted(given))
     assert found.partition(" is not mounted, although")[0] == folder
+
+
+@pytest.mark.parametrize(("options", "is_needed"), [("", True), (" defaults", True), (" ro,noauto 0 0", False)])
+def test_a_mirror_needs_a_mount_whose_line_has_no_options(
+    options: str, is_needed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "fstab").write_text(f"/dev/vdb {tmp_path} ext4{options}\n")
+    monkeypatch.setattr(mounts, "FSTAB", str(tmp_path / "fstab"))
+    assert mounts.missing(Scope((f"{tmp_path}/uploads",))) == [str(tmp_path)] * is_needed
 
 
 def test_the_repair_mounts_it() -> None:

@@ -318,6 +318,22 @@ def test_a_check_that_needs_bash_gets_it(tmp_path: Path) -> None:
     assert """command="bash -c '</dev/tcp/127.0.0.1/80'\"""" in check(read(tmp_path / "keepalived.conf"))
 
 
+@pytest.mark.parametrize(
+    ("line", "noted", "by_bash"),
+    [
+        ("ss -ltn | grep :80 &>/dev/null", True, True),
+        ("pidof nginx && pidof php", True, False),
+        ("/usr/bin/pgrep -f 'nginx|httpd'", False, False),
+    ],
+)
+def test_syntax_of_a_shell_in_a_check_gets_a_note(tmp_path: Path, line: str, noted: bool, by_bash: bool) -> None:
+    tracked = INSTANCE.replace("interface", "track_script {\n  web\n }\n interface")
+    (tmp_path / "keepalived.conf").write_text(f'vrrp_script web {{\n script "{line}"\n}}\n{tracked}')
+    found = read(tmp_path / "keepalived.conf")
+    assert any("has syntax of a shell" in str(note) for note in found.notes) is noted
+    assert ("bash -c" in check(found)) is by_bash
+
+
 def test_two_node_is_for_two_nodes_also_when_they_are_given_later(tmp_path: Path) -> None:
     (tmp_path / "corosync.conf").write_text(
         "totem {\n version: 2\n}\nquorum {\n provider: corosync_votequorum\n two_node: 1\n}\n"
