@@ -8,10 +8,13 @@ import re
 import subprocess
 import sys
 import time
+from contextlib import ExitStack, closing
 
 import pytest
+import recording
 from conftest import make_labs
-from data_faults import services
+from data_faults import services, stores
+from data_faults.clients import ADDRESS, Clients
 from data_faults.services import sh
 from data_faults.year import building, outside
 from ordinary_servers import RHEL, UBUNTU, apt, download, equip, printed_commands
@@ -29,9 +32,20 @@ pytestmark = [
 ]
 KINDS = {"n1": UBUNTU, "n2": RHEL}
 NGINX = f"{SUBNET}.103"
-SERVICES = ("db-ip", "shop-ip", "wiki-ip", "nginx-ip")
+ADDRESSES = building.ADDRESSES | {"nginx": NGINX}
+SERVICES = [f"{name}-ip" for name in ADDRESSES]
 PACKAGES = "nginx podman postgresql-15 postgresql-common"
-PROCESSES = "systemctl show -P InvocationID shop nginx; podman ps -q --no-trunc; head -1 /var/lib/postgresql/15/main/postmaster.pid"
+POSTGRES = "/usr/lib/postgresql/15/bin/postgres"
+PROGRAMS = {POSTGRES: "/var/lib/postgresql/15/main/postmaster.pid", "/usr/sbin/nginx": "/run/nginx.pid"}
+PROCESSES = f"systemctl show -P InvocationID shop nginx; podman ps -q --no-trunc; head -1 {PROGRAMS[POSTGRES]}"
+DAEMON = "systemctl show -P InvocationID vigild"
+STORED = {
+    "db": "cd /; runuser -u postgres -- psql -Atc 'select k from writes'",
+    "shop": "ls /srv/shop",
+    "wiki": "ls /srv/wiki",
+}
+RESTART = "crm database restart db"
+INTERVAL_S = 0.5
 LIMIT_S = 180
 
 
@@ -72,10 +86,12 @@ def site(tmp_path_factory):
         room = lab.lab = building.Servers(*(getattr(lab.lab, each.name) for each in dataclasses.fields(Lab)))
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", room.shared / "key"], check=True)
         (room.shared / "release").write_text("1\n")
-        download(room.shared, PACKAGES)
+        download(room.shared, f"{PACKAGES} systemd")
         for node, kind in KINDS.items():
             building.install(lab, node, building.SITES["site-postgresql"])
             equip(lab, node, kind)
+            # The packages then bring other programs, even if the archive has no newer version.
+            sh(lab, node, f"truncate -s +1 {' '.join(PROGRAMS)}")
         init, _, _, fencing, database, *rest = commands(room)
         tutorial = re.search(
             r"crm protect nginx.*", PAGE.parent.with_name("guide").joinpath("two-servers.md").read_text()
@@ -93,51 +109,97 @@ def site(tmp_path_factory):
             yield lab
 
 
-def served(lab, node):
-    """Return whether the other node gets all pages. That of the shop needs the database."""
-    urls = (f"{NGINX}/", f"{building.ADDRESSES['shop']}:8080/health", f"{building.ADDRESSES['wiki']}:8090/")
-    asked = "; ".join(f"curl -s --noproxy '*' -m 5 -o /dev/null -w '%{{http_code}} ' {each} || true" for each in urls)
-    return all("200" <= each < "500" for each in sh(lab, lab.other(node), asked).split())
+class Nginx(outside.Shop):
+    PORT = 80
+
+    def write(self, key):
+        if not self.ask("/"):
+            raise stores.Refused("no page")
+        return self._name
+
+
+@pytest.fixture(scope="module")
+def visitors(site):
+    """Yield the recording clients of each service. They come from outside, through the firewalls."""
+    kinds = {"db": stores.Postgresql, "shop": outside.Shop, "wiki": outside.Wiki, "nginx": Nginx}
+    with ExitStack() as stack:
+        yield {
+            name: stack.enter_context(closing(Clients(site.lab, kind, INTERVAL_S, ADDRESSES[name])))
+            for name, kind in kinds.items()
+        }
+
+
+def await_clients(lab, visitors, after):
+    since = time.time()
+    for name, clients in visitors.items():
+        lab.wait(lambda its=clients: ADDRESS in its.served(since), f"{name} serves nobody after {after}", LIMIT_S)
+
+
+def undergo(lab, visitors, node, name, line):
+    """Let another manager work. Nothing may fail, move or get lost. Print the longest gap of each service."""
+    began, home = time.time(), lab.place("db-ip")
+    sys.stdout.write(sh(lab, node, f"exec 2>&1; {line}"))
+    lab.wait_idle("n1")
+    await_clients(lab, visitors, name)
+    writes = {service: [each for each in its.writes if each.client == ADDRESS] for service, its in visitors.items()}
+    gaps = (f"{service} {recording.longest_gap_s(its, began, time.time()):.1f} s" for service, its in writes.items())
+    sys.stdout.write(f"gaps at {name} on {node}: {', '.join(gaps)}\n")
+    for service, listing in STORED.items():
+        assert not recording.lost(writes[service], sh(lab, home, listing).split()), (name, service)
+    assert "fail-count" not in sh(lab, "n1", "cibadmin -Q"), sh(lab, "n1", "crm events")
+    assert lab.online() == set(KINDS) and not lab.fenced_since(began), name
+    assert {lab.place(each) for each in SERVICES} == {home}, name
+
+
+def upgrade(lab, visitors, node, packages):
+    daemon = sh(lab, node, DAEMON)
+    for package in packages:
+        line = f"NEEDRESTART_MODE=a {apt(lab.lab.shared, package)} --no-download"
+        undergo(lab, visitors, node, f"the upgrade of {package}", line)
+        assert sh(lab, node, DAEMON) == daemon, package
+
+
+def old_programs(lab, node):
+    compared = (f"cmp -s /proc/$(head -1 {pid})/exe {path} || echo {path}" for path, pid in PROGRAMS.items())
+    return sh(lab, node, "\n".join(compared)).split()
+
+
+def gather(lab, visitors, node):
+    other = lab.other(node)
+    lab.wait(lambda: lab.crm("n1", "--wait", "node", "standby", other, check=False).returncode == 0, "no move", LIMIT_S)
+    lab.crm("n1", "--wait", "node", "online", other)
+    lab.wait(lambda: {lab.place(each) for each in SERVICES} == {node}, "the services are apart", LIMIT_S)
+    await_clients(lab, visitors, "the move")
 
 
 @pytest.fixture(scope="module", params=KINDS)
-def home(site, request):
+def home(site, visitors, request):
     """Bring all services to one server."""
-    other = site.other(request.param)
-    site.wait(
-        lambda: site.crm("n1", "--wait", "node", "standby", other, check=False).returncode == 0, "no move", LIMIT_S
-    )
-    site.crm("n1", "--wait", "node", "online", other)
-    site.wait(lambda: {site.place(each) for each in SERVICES} == {request.param}, "the services are apart", LIMIT_S)
-    site.wait(lambda: served(site, request.param), "a firewall keeps the clients out", LIMIT_S)
+    gather(site, visitors, request.param)
     return request.param
 
 
-def test_no_chore_of_a_manager_restarts_an_application(site, home):
-    before, began = sh(site, home, PROCESSES), time.time()
+def test_no_chore_of_a_manager_restarts_an_application(site, visitors, home):
+    before = sh(site, home, PROCESSES)
     for name, line in KINDS[home].chores.items():
-        if name == "needrestart":  # It may restart what uses an old library.
-            assert sh(site, home, PROCESSES) == before
-            before = ""
-        sh(site, home, line)
-        site.wait(lambda: served(site, home), f"clients are not served after {name}", LIMIT_S)
-        site.wait_idle("n1")
-        assert before in sh(site, home, PROCESSES), name
+        undergo(site, visitors, home, name, line)
+        assert sh(site, home, PROCESSES) == before, name
     sys.stdout.write(sh(site, home, "crm events --kind upkeep"))
-    assert "fail-count" not in sh(site, "n1", "cibadmin -Q")
-    assert not site.fenced_since(began)
 
 
-def test_each_package_is_upgraded_without_a_failure(site, home):
-    for package in (*PACKAGES.split(), *KINDS[home].packages.split()):
-        sh(site, home, f"NEEDRESTART_MODE=a {apt(site.lab.shared, package)} --no-download")
-        site.wait(lambda: served(site, home), f"clients are not served after the upgrade of {package}", LIMIT_S)
-    site.wait_idle("n1")
-    assert "fail-count" not in sh(site, "n1", "cibadmin -Q")
-    assert site.online() == set(KINDS) and {site.place(each) for each in SERVICES} == {home}
-    old = sh(
-        site,
-        home,
-        "cmp /proc/$(head -1 /var/lib/postgresql/15/main/postmaster.pid)/exe /usr/lib/postgresql/15/bin/postgres || true",
-    )
-    site.wait(lambda: not old or "program-replaced" in str(warnings(site)), "an old server is not reported", LIMIT_S)
+def test_after_each_upgrade_the_new_version_serves_or_the_old_one_is_reported(site, visitors, home):
+    upgrade(site, visitors, home, f"{PACKAGES} {KINDS[home].packages} systemd".split())
+    assert old_programs(site, home) == [POSTGRES]
+    site.wait(lambda: RESTART in str(warnings(site)), "the old server is not reported", LIMIT_S)
+    sh(site, home, RESTART)
+    site.wait(lambda: "program-replaced" not in str(warnings(site)), "the report stays", LIMIT_S)
+    assert POSTGRES not in old_programs(site, home)
+    await_clients(site, visitors, RESTART)
+
+
+def test_upgrades_on_the_spare_start_nothing_there(site, visitors):
+    gather(site, visitors, "n2")
+    before = sh(site, "n2", PROCESSES)
+    upgrade(site, visitors, "n1", [PACKAGES])
+    assert sh(site, "n2", PROCESSES) == before
+    assert not sh(site, "n1", "pgrep -x nginx || true; podman ps -q")
