@@ -96,7 +96,8 @@ def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]
         libraries = set(re.findall(rb"[a-z][a-z0-9_]*\.so", table.read_bytes()))
     plugins = [f"--plugin-load-add={each.decode()}" for each in sorted(libraries)]
     words = [options.program("mariadbd"), *options.files, *plugins, "--help", "--verbose"]
-    in_memory = "/run" if os.access("/run", os.W_OK) else None  # A full disk is no fault of the settings.
+    # A full disk is no fault of the settings. The package's AppArmor profile permits this folder, and not /run.
+    in_memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="vigil-test.", dir=in_memory) as folder:
         shutil.chown(folder, user)
         shown = shlex.join((*words, "--datadir=/tmp")) + " >/dev/null"

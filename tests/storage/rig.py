@@ -43,11 +43,11 @@ DISK_BYTES = 256 * 2**20
 # Fixed addresses let the emulator reuse its translations of the code. The rest saves checks that take long in it.
 KERNEL_OPTIONS = (
     "console=ttyS0 quiet net.ifnames=0 norandmaps nokaslr mitigations=off no_timer_check cryptomgr.notests nowatchdog"
-    " audit=0 apparmor=0 init_on_alloc=0 tsc=reliable"
+    " init_on_alloc=0 tsc=reliable"
 )
 USER_MODE_OPTIONS = (
-    "mem=1280M seccomp=on root=/dev/ubda rw init=/usr/sbin/rig-user-mode con=null con0=null,fd:1 quiet selinux=0 audit=0"
-    " apparmor=0 init_on_alloc=0 systemd.show_status=0"
+    "mem=1280M seccomp=on root=/dev/ubda rw init=/usr/sbin/rig-user-mode con=null con0=null,fd:1 quiet selinux=0"
+    " init_on_alloc=0 systemd.show_status=0"
 )
 LOADER = "ld-linux-x86-64.so.2"
 SSH_OPTIONS = (
@@ -73,6 +73,8 @@ class Rig:
         """Disks, consoles and the log of the power switch. A snapshot has each `*.disk` in it."""
         self.user_mode = self.folder / "user-mode"
         """A link to the files of User-mode Linux, if that runs the machines."""
+        self.apparmor = self.folder / "apparmor"
+        """If this file exists, the machines boot with AppArmor, and log its denials."""
         self.namespace = f"vigil-rig-{zlib.crc32(bytes(home)):x}"
         self.inside = ("ip", "netns", "exec", self.namespace)
         """What to put before a command of this machine, so that it runs in the rig's network. `down` ends it."""
@@ -163,6 +165,9 @@ class Rig:
             call("cp", "--sparse=always", self.image / "root.img", disk)
         return disk
 
+    def _security(self) -> str:
+        return "lsm=apparmor" if self.apparmor.exists() else "audit=0 apparmor=0"
+
     def _start_user_mode(self, node: str) -> None:
         at, files = self.folder / node, self.user_mode.resolve()
         libraries = files / "usr/lib/x86_64-linux-gnu"
@@ -183,7 +188,7 @@ class Rig:
                     *("unshare", "--mount", "--pid", "--fork", "--kill-child", "setsid", "sh", "-c", with_loader, "-"),
                     *(files / "usr/bin/linux.uml", *USER_MODE_OPTIONS.split(), f"hostfs={files}/guest/lib/modules"),
                     *(f"uml_dir={self.folder}", f"umid={node}.pid.d", f"systemd.hostname={node}"),
-                    *(*disks, *shared, *cards),
+                    *(*self._security().split(), *disks, *shared, *cards),
                 ],
                 env=os.environ | {"TMPDIR": "/dev/shm"},
                 stdin=subprocess.DEVNULL,
@@ -207,7 +212,7 @@ class Rig:
             *("-daemonize", "-D", f"{at}.log", "-pidfile", f"{at}.pid", "-monitor", f"unix:{at}.monitor,server,nowait"),
             *("-chardev", f"file,id=console,path={at}.console,append=on", "-serial", "chardev:console"),
             *("-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd"),
-            *("-append", f"systemd.hostname={node} {KERNEL_OPTIONS} tsc_early_khz={_tsc_khz()}"),
+            *("-append", f"systemd.hostname={node} {KERNEL_OPTIONS} {self._security()} tsc_early_khz={_tsc_khz()}"),
             *("-device", "i6300esb", *devices, *options),
         )
 
@@ -287,6 +292,13 @@ class Rig:
 
         with ThreadPoolExecutor() as thread:
             return thread.submit(in_namespace).result()
+
+    def install(self, file: Path, target: str) -> None:
+        """Copy a file to all running machines."""
+        for node in self.running():
+            with file.open("rb") as content:
+                command = f"install -D -m {file.stat().st_mode & 0o777:o} /dev/stdin {target} && sync"
+                subprocess.run(self.ssh(node, command), stdin=content, check=True)
 
     def push(self) -> None:
         """Copy the code that has changed since the image was built. Daemons use it after a restart."""
