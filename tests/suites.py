@@ -63,7 +63,7 @@ _ROWS = {
     "databases folders": "agents/replicated",
     "folders applications": "agents/folders",
     "hosting": "agents/guests",
-    "labs contracts applications hosting": "agents/engines agents/upkeep",
+    "labs contracts applications hosting storage": "agents/engines agents/upkeep",
     "storage": "agents/volumes crm/protect/data",
     "recipes": "agents/director agents/routing agents/vrrp crm/keepalived crm/metrics",
     "packages debian-13 dist": "install crm/installation pyproject.toml setup.py constraints.txt",

@@ -6,6 +6,7 @@ while it is active, and run while it is inactive. An engine also starts them at 
     naming   reads from a unit's commands which containers are its own
     asking   asks the engine of this machine about them, and stops them
     units    completes the probe, the start and the stop of such a unit
+    boot     covers a power cut during that start
 
 `agents.upkeep` watches them. Only root's containers in the local engine are known.
 """

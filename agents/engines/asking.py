@@ -17,7 +17,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
-from agents.engines.naming import DOCKER, PODMAN, Named
+from agents.engines.naming import COMPOSE, DOCKER, PODMAN, Named
 from agents.process import run_process
 
 RUN = Path("/run")
@@ -25,7 +25,6 @@ _TASKS: Final = {DOCKER: ("docker/runtime-runc/moby",), PODMAN: ("crun", "runc")
 """Below `RUN`, the runtimes have a folder for each running container."""
 _AT_BOOT: Final = {DOCKER: ("always", "unless-stopped", "on-failure"), PODMAN: ("always", "unless-stopped")}
 """Docker takes the end by a power cut for a failure. podman needs podman-restart.service for a start at boot."""
-_COMPOSE: Final = "com.docker.compose"
 AT_ONCE: Final = 40
 """The descriptions of so many containers fit into the output of one program."""
 
@@ -115,10 +114,10 @@ class Engines:
     async def containers(self, wanted: Iterable[Named], *, ended_too: bool = True) -> list[Container]:
         found: dict[str, Container] = {}
         for named in wanted:
-            if self._answers(engine := self.behind(named.engine)):
+            if self.answers(engine := self.behind(named.engine)):
                 ids = await self._ids(engine, named, ["--all"] * ended_too)
                 for each in await self._described(engine, [each for each in ids if each not in found]):
-                    if _is_meant(named, each["Config"].get("Labels") or {}):
+                    if not named.project or named.is_project_of(each["Config"].get("Labels") or {}):
                         found[each["Id"]] = Container.of(engine, each)
         return sorted(found.values(), key=lambda each: each.name)
 
@@ -137,16 +136,20 @@ class Engines:
                 for each in (each for each in containers if each.starts_at_boot and each.engine == engine):
                     await self.change([each], "update", "--restart=no")
 
-    def _program(self, name: str) -> str | None:
-        return shutil.which(name, path=f"{self._environment.get('PATH', os.defpath)}:/snap/bin")
+    async def docker_root(self) -> str:
+        """Return the folder with Docker's files; "" if Docker does not run."""
+        return await self._call(DOCKER, "info", "--format={{.DockerRootDir}}") if self.answers(DOCKER) else ""
 
-    def _answers(self, engine: str) -> bool:
+    def answers(self, engine: str) -> bool:
         runs = (
             engine == PODMAN
             or has_tasks(engine)
             or any((RUN / each).exists() for each in ("docker.pid", "snap.docker"))
         )
         return runs and self._program(engine) is not None
+
+    def _program(self, name: str) -> str | None:
+        return shutil.which(name, path=f"{self._environment.get('PATH', os.defpath)}:/snap/bin")
 
     async def _ids(self, engine: str, named: Named, options: Sequence[str]) -> list[str]:
         try:
@@ -193,10 +196,4 @@ def _filter(named: Named) -> str:
         return f"name=^/?{named.name.replace('.', '[.]')}$"
     if named.pod:
         return f"pod={named.pod}"
-    return f"label={_COMPOSE}.project={named.project}" if named.project else f"label=PODMAN_SYSTEMD_UNIT={named.unit}"
-
-
-def _is_meant(named: Named, labels: Mapping[str, str]) -> bool:
-    """Leave out the other services of a project, and what a person runs with `compose run`."""
-    is_named = not named.services or labels.get(f"{_COMPOSE}.service") in named.services
-    return not named.project or (is_named and labels.get(f"{_COMPOSE}.oneoff", "").lower() != "true")
+    return f"label={COMPOSE}.project={named.project}" if named.project else f"label=PODMAN_SYSTEMD_UNIT={named.unit}"

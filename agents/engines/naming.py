@@ -22,6 +22,7 @@ from agents.unit_parts import Properties, commands
 
 PROPERTIES: Final = "ExecStart,ExecStartPost,ExecStop,WorkingDirectory,Environment,EnvironmentFiles,User"
 DOCKER, PODMAN = "docker", "podman"
+COMPOSE: Final = "com.docker.compose"
 MAX_FILE_BYTES: Final = 65536
 _PROGRAM: Final = re.compile(r"(docker|podman)(-compose)?")
 _SHELL: Final = re.compile(rb"#!\s*\S*/(env\s+)?(ba|da|z)?sh\b")
@@ -52,6 +53,12 @@ class Named:
     """Those of the project. (): all."""
     unit: str = ""
     """podman labels a container with the unit that has created it."""
+
+    def is_project_of(self, labels: Mapping[str, str]) -> bool:
+        """Judge a container. The project's other services do not count, nor what a person runs with `compose run`."""
+        project, service, oneoff = (labels.get(f"{COMPOSE}.{each}", "") for each in ("project", "service", "oneoff"))
+        is_named = not self.services or service in self.services
+        return bool(project) and project == self.project and is_named and oneoff.lower() != "true"
 
 
 def of_unit(name: str, unit: Properties) -> tuple[Named, ...]:

@@ -2,7 +2,7 @@
 
 Theory of operation. A unit runs if one of its containers does, and it has stopped when none does. Starts and stops also
 switch the restart policies off, as the drop-in does for `Restart=`. Otherwise the engine of a fenced node would start a
-second copy at its boot.
+second copy at its boot. `boot` covers the time until they are off.
 
 A unit without containers must not pay for that. So its commands are read at its probe, and again with the first monitor
 after each start. A recovery uses what is known.
@@ -12,15 +12,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from agents import unit_parts
-from agents.engines import naming
+from agents.engines import boot, naming
 from agents.engines.asking import Container, EngineError, Engines, has_tasks
-from agents.engines.naming import Named
+from agents.engines.naming import DOCKER, Named
 from agents.loose_thread import in_loose_thread
 from agents.process import run_process
 from agents.types import OcfCode, Operation, OperationResult
@@ -39,6 +39,8 @@ class UnitContainers:
         self._systemctl, self._environment = systemctl, environment
         self._named: dict[str, tuple[Named, ...]] = {}
         self._outdated: set[str] = set()
+        self._released: set[str] = set()
+        """The units that surely have no guard. An earlier daemon may have left one."""
         self.with_policy: set[str] = set()
         """The names of the containers whose restart policy was on."""
 
@@ -58,6 +60,22 @@ class UnitContainers:
                         self._outdated.discard(unit)
         return self._named.get(unit, ())
 
+    async def before_start(self, unit: str) -> None:
+        """Guard the containers that Docker is about to get."""
+        engines, root = self.engines(READ_S), ""
+        named = await self._known(unit) if unit.endswith(".service") else ()
+        if own := [each for each in named if engines.behind(each.engine) == DOCKER]:
+            with suppress(EngineError):
+                root = await engines.docker_root()
+            self._released.discard(unit)
+            await _change_guard(unit, lambda: boot.guard(unit, own, root))
+
+    async def release(self, unit: str) -> None:
+        """Remove a unit's guard. Call this when none of its containers has a restart policy or is still to come."""
+        if unit not in self._released:
+            self._released.add(unit)
+            await _change_guard(unit, lambda: boot.release(unit))
+
     async def completed(
         self, unit: str, operation: Operation, result: OperationResult, left_ms: int
     ) -> OperationResult:
@@ -70,13 +88,15 @@ class UnitContainers:
             return await _probed(engines, named, result) if result.rc == OcfCode.NOT_RUNNING else result
         if operation.action != "start" and not (operation.action == "stop" and result.ok):
             return result
-        named = self._named[unit] if unit in self._named else await self.named(unit)
+        named = await self._known(unit)
         if operation.action == "start":
             self._outdated.add(unit)
         elif reason := await _stop(engines, named):
             return replace(result, rc=OcfCode.UNKNOWN_ERROR, exit_reason=reason)
         try:
             await self.disarm(engines, await engines.containers(named))
+            if named and operation.action == "stop" and engines.answers(DOCKER):
+                await self.release(unit)
         except EngineError as error:  # The unit's check reports a policy that stays.
             _log.warning("the restart policies of the containers of %s are unchanged: %s", unit, error)
         return result
@@ -85,6 +105,16 @@ class UnitContainers:
         """Switch the restart policies off. Raise EngineError."""
         self.with_policy |= {each.name for each in containers if each.policy}
         await engines.disarm(containers)
+
+    async def _known(self, unit: str) -> tuple[Named, ...]:
+        return self._named[unit] if unit in self._named else await self.named(unit)
+
+
+async def _change_guard(unit: str, change: Callable[[], None]) -> None:
+    try:
+        await asyncio.wait_for(in_loose_thread(change), LEAST_S)
+    except OSError as error:  # A timeout is one, too. /etc may be read-only.
+        _log.warning("the guard against a start of the containers of %s at boot is unchanged: %r", unit, error)
 
 
 async def _probed(engines: Engines, named: Sequence[Named], result: OperationResult) -> OperationResult:

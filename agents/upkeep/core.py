@@ -70,6 +70,7 @@ class Upkeep:
             self._forget(operation.resource)
             self._packages.forget(unit)
         if unit and operation.action == "start":
+            await self._runner.containers.before_start(unit)
             return await self._run(await self._packages.before_start(unit, operation))
         if not operation.interval_ms or operation.action != "monitor":
             return await self._run(operation)
@@ -107,8 +108,11 @@ class Upkeep:
             cared.run_s, cared.watch = run_s, containers.Watch(time.time() - time.monotonic() + run_s)
         engines = known.engines(ENGINE_S)
         found = await engines.containers(named)
-        if any(each.starts_at_boot for each in found) and duty.holds():  # A person has run `compose up`.
-            await known.disarm(engines, found)
+        if any(each.starts_at_boot for each in found):  # A person has run `compose up`, or it stays in the foreground.
+            if duty.holds():
+                await known.disarm(engines, found)
+        elif any(each.running for each in found):  # Compose creates all containers before it starts one.
+            await known.release(unit)
         verdict = cared.watch.judge(found, known.with_policy, time.monotonic())
         if verdict.to_start and not duty.holds():
             verdict = containers.Verdict(f"its container {verdict.to_start[0].name} has ended")
