@@ -13,6 +13,7 @@ def write(path: Path, text: str, mode: int = 0o644) -> None:
         flush(path.parent.parent)
     new = path.with_name(f".{path.name}.new")
     with os.fdopen(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "w", encoding="utf-8") as file:
+        os.fchmod(file.fileno(), mode)  # With the daemon's umask, systemd would warn at each look at a unit.
         file.write(text)
         file.flush()
         os.fsync(file.fileno())

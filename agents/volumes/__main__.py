@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from agents import durable
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import run
 from agents.step_program import serve
@@ -22,9 +23,9 @@ def _guard(order: Order) -> None:
     record, text = records.need(order.name), settings.guard(order.folders)
     records.save(replace(record, units=sorted({*record.units, *order.units}), guarded=True))
     for unit in order.units:
-        records.write(records.guard_file(unit), text)
+        durable.write(records.guard_file(unit), text)
     if not order.units:
-        records.write(records.boot_file(order.name), settings.absence(order.folders))
+        durable.write(records.boot_file(order.name), settings.absence(order.folders))
     run("systemctl", "daemon-reload")
 
 
@@ -33,10 +34,10 @@ def _unguard(order: Order) -> None:
     units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
     files = [each for each in map(records.guard_file, units) if each.exists()]
     for file in map(records.guard_file, units):  # A power cut may have left only its folder.
-        records.delete(file)
+        durable.delete(file)
         with suppress(OSError):
             file.parent.rmdir()
-    records.delete(records.boot_file(order.name))
+    durable.delete(records.boot_file(order.name))
     if files or (record and record.units):
         run("systemctl", "daemon-reload")
     if record and record.guarded:

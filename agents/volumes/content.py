@@ -21,6 +21,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from agents import durable
 from agents.application import units
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import run
@@ -53,7 +54,7 @@ def seal_of(name: str) -> dict[str, dict[str, int]]:
 def mark_used(name: str, folders: Sequence[str]) -> None:
     """Note on the volume, and on this node, that the service's data are there."""
     if not set(folders) <= (used := used_folders(name)):
-        records.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
+        durable.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
     if (record := records.find(name)) and not record.used:
         records.save(replace(record, used=True))
 
@@ -63,7 +64,7 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
     for each in used.intersection(order.folders):
         raise Obstacle(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
     seal = {**seal_of(order.name), "folders": dict.fromkeys(used, 1)} if used else {}
-    records.write(root / SEAL, json.dumps(seal))
+    durable.write(root / SEAL, json.dumps(seal))
     _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
     if last:
         tops = [stored(order.name, each) for each in order.folders]
@@ -73,7 +74,7 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
         for kind, more in _accounts(order.units).items():
             table[kind].update(more)
         folders = dict.fromkeys((*used, *order.folders), 1)
-        records.write(root / SEAL, json.dumps({"folders": folders, **owners.extended(seal, table)}))
+        durable.write(root / SEAL, json.dumps({"folders": folders, **owners.extended(seal, table)}))
 
 
 def copy_out(order: Order, tell: Tell, *, last: bool) -> None:
@@ -108,7 +109,7 @@ def put_back(name: str) -> None:
         if copy.exists() and copy.stat().st_ino == inode:
             set_aside(folder)
             copy.rename(folder)
-            records.flush(folder.parent)
+            durable.flush(folder.parent)
         if not folder.exists() or folder.stat().st_ino != inode:
             raise Obstacle(f"{copy} is gone. The data are still in {record.volume.store}")
 
@@ -126,7 +127,7 @@ def set_aside(folder: Path, like: Path | None = None) -> Path | None:
             found = model.stat()
             os.chown(folder, found.st_uid, found.st_gid)
             folder.chmod(stat.S_IMODE(found.st_mode))
-        records.flush(folder.parent)
+        durable.flush(folder.parent)
     return kept
 
 
@@ -178,7 +179,7 @@ def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None
         else:
             equal[str(source)] = copying.first_pass(source, target, tell)
     if not last:
-        records.write(notes, json.dumps(equal), 0o600)
+        durable.write(notes, json.dumps(equal), 0o600)
 
 
 def _refuse_writers(folders: Sequence[Path]) -> None:

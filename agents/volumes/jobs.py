@@ -18,6 +18,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import IO, Final
 
+from agents import durable
 from agents.preparation.job import Obstacle
 from agents.secrecy import covered
 from agents.volumes import records
@@ -95,7 +96,7 @@ def _be_job(name: str, begun: Progress, work: Callable[[Tell], object], lock: IO
 
 
 def _publish(name: str, state: Progress) -> None:
-    records.write(_file(name, "progress"), json.dumps(asdict(state)))
+    durable.write(_file(name, "progress"), json.dumps(asdict(state)))
 
 
 def _file(name: str, kind: str) -> Path:

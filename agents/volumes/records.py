@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from pathlib import Path
 
+from agents import durable
 from agents.application.facts import known
 from agents.preparation.job import Obstacle
 from agents.volumes import facts
@@ -63,12 +63,12 @@ def every() -> list[Record]:
 
 def save(record: Record) -> None:
     HOME.mkdir(0o700, exist_ok=True)
-    flush(HOME.parent)
-    write(HOME / f"{record.volume.name}.json", json.dumps(asdict(record)), 0o600)
+    durable.flush(HOME.parent)
+    durable.write(HOME / f"{record.volume.name}.json", json.dumps(asdict(record)), 0o600)
 
 
 def drop(name: str) -> None:
-    delete(HOME / f"{name}.json")
+    durable.delete(HOME / f"{name}.json")
 
 
 def resource_file(volume: Volume) -> Path:
@@ -81,32 +81,3 @@ def guard_file(unit: str) -> Path:
 
 def boot_file(name: str) -> Path:
     return TMPFILES / f"vigil-volume-{name}.conf"
-
-
-def write(path: Path, text: str, mode: int = 0o644) -> None:
-    """Replace a file in one step that survives a power cut."""
-    if not path.parent.exists():
-        path.parent.mkdir()
-        flush(path.parent.parent)
-    new = path.with_name(f".{path.name}.new")
-    with os.fdopen(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "w", encoding="utf-8") as file:
-        os.fchmod(file.fileno(), mode)  # With the daemon's umask, systemd would warn at each look at a unit.
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)
-    flush(path.parent)
-
-
-def delete(path: Path) -> None:
-    if os.path.lexists(path):
-        path.unlink()
-        flush(path.parent)
-
-
-def flush(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
