@@ -15,6 +15,7 @@ import contextlib
 import gc
 import hashlib
 import json
+import logging
 import time
 from collections.abc import AsyncGenerator, Collection, Mapping
 from dataclasses import dataclass, field, replace
@@ -249,6 +250,10 @@ class Watch:
                         return
                     continue
                 self.problem = error
+                self._tell()
+            except Exception:  # Otherwise the pages would keep their last state, and look current.
+                logging.getLogger("vigil.console").exception("the status could not be read")
+                self.problem = ApiError(errors.INTERNAL, "the console could not read the status")
                 self._tell()
             await asyncio.sleep(ASK_AGAIN_S)
 

@@ -33,8 +33,7 @@ def protect_in_a_browser(rig: Rig) -> None:
             page.get_by_label(label, exact=True).fill(value)
         page.get_by_role("button", name="Show the plan").click()
         page.get_by_text("rows will stop while its last changes are copied.").wait_for()
-        for box in page.locator("#agree").get_by_role("checkbox").all():
-            box.check()
+        page.get_by_label("I agree to this").check()
         page.get_by_role("button", name="Commit").click()
         expect(page.locator("#state")).to_contain_text("n2 has each flushed write", timeout=LIMIT_S * 1000)
 
@@ -53,5 +52,6 @@ def close_the_port(rig: Rig) -> None:
 def test_the_form_sets_up_a_volume_and_its_port_is_checked_again() -> None:
     with service() as (rig, client), ThreadPoolExecutor() as thread:
         thread.submit(protect_in_a_browser, rig).result()
+        assert "Traceback" not in (journal := rig.run("n1", "journalctl -u vigil-console")), journal
         move(rig, client, "n2")
         close_the_port(rig)
