@@ -19,6 +19,7 @@ from agents.application.state import State
 from agents.application.units import Properties
 from agents.conditions.check import is_in
 from agents.conditions.notes import Notes
+from agents.engines.naming import is_engine
 from agents.folders import stores
 from agents.folders.scope import is_within
 from agents.preparation.machine import has_systemd, run
@@ -92,6 +93,7 @@ class _Signs:
     def __init__(self, application: Application, folders: Sequence[str]) -> None:
         programs = (each for each in application.unit.programs if re.match("/(opt|srv|home|usr/local)/", each))
         paths = [*folders, *application.package.settings, *programs, *application.unit.files]
+        paths = [each for each in paths if not is_engine(each)]  # Unrelated projects share one Compose.
         self._paths = re.compile("|".join(rf"{re.escape(each)}(?![\w.-])" for each in paths) or "$^x")
         self._users = set(application.listed("User")) - _COMMON_USERS
         # People run unrelated things under their own account.

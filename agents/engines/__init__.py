@@ -3,7 +3,7 @@
 They are children of the engine, and not of the unit. So the state of the unit says nothing about them: they can die
 while it is active, and run while it is inactive. An engine also starts them at boot, if they have a restart policy.
 
-    naming   reads from a unit's commands which containers are its own
+    naming   reads from a unit's commands which containers are its own, with their `dependencies`
     asking   asks the engine of this machine about them, and stops them
     units    completes the probe, the start and the stop of such a unit
     boot     covers a power cut during that start

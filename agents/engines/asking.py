@@ -51,6 +51,7 @@ class Container:
     """Its published TCP ports, each with the host's address. "" stands for all."""
     networks: tuple[str, ...] = ()
     """Its own addresses, each with a prefix length."""
+    paused: bool = False
 
     @property
     def starts_at_boot(self) -> bool:
@@ -81,6 +82,7 @@ class Container:
                 if each.get("HostPort", "").isdecimal()
             ),
             tuple(f"{each['IPAddress']}/{each['IPPrefixLen']}" for each in networks if each.get("IPAddress")),
+            bool(state.get("Paused")),
         )
 
 

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
+from agents.engines.dependencies import with_dependencies
 from agents.unit_parts import Properties, commands
 
 PROPERTIES: Final = "ExecStart,ExecStartPost,ExecStop,WorkingDirectory,Environment,EnvironmentFiles,User"
@@ -29,7 +30,12 @@ _SHELL: Final = re.compile(rb"#!\s*\S*/(env\s+)?(ba|da|z)?sh\b")
 _OWN_FOLDER: Final = re.compile(r"""\$\(dirname (-- )?(\$\([^()]*\)|[^()]*)\)|\$\{0%/\*\}""")
 _VARIABLE: Final = re.compile(r"\$\{(\w+)\}|\$(\w+)")
 _NAME: Final = re.compile(r"[A-Za-z0-9][\w.-]*", re.ASCII)
-_COMPOSE_FILES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+_COMPOSE_FILES: Final = tuple(
+    f"{stem}{kind}.{end}"
+    for kind in ("", ".override")
+    for stem in ("compose", "docker-compose")
+    for end in ("yaml", "yml")
+)
 _COMPOSE_VERBS: Final = ("up", "start", "restart", "down", "stop")
 _VERBS: Final = (*_COMPOSE_VERBS, "run", "create", "attach")
 _OTHER_VERBS: Final = ("exec", "logs", "cp", "inspect", "wait", "build", "pull", "machine", "unshare")
@@ -59,6 +65,10 @@ class Named:
         project, service, oneoff = (labels.get(f"{COMPOSE}.{each}", "") for each in ("project", "service", "oneoff"))
         is_named = not self.services or service in self.services
         return bool(project) and project == self.project and is_named and oneoff.lower() != "true"
+
+
+def is_engine(program: str) -> bool:
+    return _PROGRAM.fullmatch(os.path.basename(program)) is not None
 
 
 def of_unit(name: str, unit: Properties) -> tuple[Named, ...]:
@@ -91,7 +101,7 @@ class _Reader:
             words = _words(_VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], found[0]), command))
             words = list(takewhile(lambda each: not re.match(r"\d?[<>]|&", each), words))
             self._variables |= _assignments("\n".join(each for each in words[:2] if "$" not in each))
-            place = next((at for at, each in enumerate(words) if _PROGRAM.fullmatch(os.path.basename(each))), None)
+            place = next((at for at, each in enumerate(words) if is_engine(each)), None)
             if words[:1] in (["echo"], ["printf"], ["logger"]):
                 continue
             if "cd" in words[:4]:
@@ -124,7 +134,7 @@ class _Reader:
         before, after = words[:verb], words[verb + 1 :]
         if program != engine or "compose" in before:
             if words[verb] in _COMPOSE_VERBS and (project := self._project(before)):
-                yield Named(engine, project=project, services=tuple(_operands(after, "--attach")))
+                yield Named(engine, project=project, services=self._services(before, after))
         elif words[verb] in ("run", "create"):
             names = _values(after, "--name")[:1] if {"network", "volume", "pod"}.isdisjoint(before) else ()
             yield from (Named(engine, name=each) for each in names if _NAME.fullmatch(each))
@@ -133,8 +143,12 @@ class _Reader:
                 Named(engine, pod=each) if "pod" in before else Named(engine, each) for each in _operands(after)
             )
 
-    def _project(self, options: Sequence[str]) -> str:
-        """Return the name of a project, by the rules of Compose. "": it cannot be told."""
+    def _services(self, options: Sequence[str], arguments: Sequence[str]) -> tuple[str, ...]:
+        named = tuple(_operands(arguments, "--attach"))
+        return named if "--no-deps" in arguments else with_dependencies(named, self._settings(options)[2])
+
+    def _settings(self, options: Sequence[str]) -> tuple[str, dict[str, str], list[str]]:
+        """Return the folder of a project, its variables, and the texts of its files."""
         files = self._paths(options, "-f", "--file")
         given = self._paths(options, "--project-directory")
         folder = os.path.normpath(given[0] if given else os.path.dirname(files[0]) if files else self._folder)
@@ -142,7 +156,12 @@ class _Reader:
         for path in self._paths(options, "--env-file") or [os.path.join(folder, ".env")]:
             variables |= _assignments(_text(path))
         variables |= self._variables
-        texts = (_text(each) for each in files or [os.path.join(folder, name) for name in _COMPOSE_FILES])
+        names = variables["COMPOSE_FILE"].split(":") if variables.get("COMPOSE_FILE") else _COMPOSE_FILES
+        return folder, variables, [_text(each) for each in files or [os.path.join(folder, name) for name in names]]
+
+    def _project(self, options: Sequence[str]) -> str:
+        """Return the name of a project, by the rules of Compose. "": it cannot be told."""
+        folder, variables, texts = self._settings(options)
         written = [name for text in texts for name in re.findall(r"""(?m)^name:\s*["']?([^\s"'#]+)""", text)]
         chosen = (*_values(options, "-p", "--project-name"), variables.get("COMPOSE_PROJECT_NAME"), *written[-1:])
         name = _interpolated(next(filter(None, chosen), os.path.basename(folder)), variables)

@@ -19,6 +19,8 @@ from agents.unit_watch import MAX_CRASHES, WINDOW_S
 RESTART_S: Final = 3
 REPLACE_S: Final = 60
 """Compose creates the new containers, and then starts one after the other."""
+PAUSED_S: Final = 300
+"""A backup may pause a container for a while."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +38,7 @@ class Watch:
         self._expected: dict[str, Container] = {}
         self._were_healthy: set[str] = set()
         self._down_s: dict[str, float] = {}
+        self._paused_s: dict[str, float] = {}
         self._crashes: dict[str, list[float]] = {}
 
     def judge(self, found: Sequence[Container], with_policy: Collection[str], now_s: float) -> Verdict:
@@ -52,12 +55,21 @@ class Watch:
                 self._expected.pop(each.name, None)  # It is a job, such as a migration.
             elif each.exit_code and is_daemon and each.started_s >= self._began_s:
                 self._expected.setdefault(each.name, each)
-        if ill := [each.name for each in found if each.health == "unhealthy" and each.id in self._were_healthy]:
-            return Verdict(f"the health check of its container {ill[0]} fails")
+        if fault := self._of_running(found, now_s):
+            return Verdict(fault)
         down = [name for name in self._expected if name not in present or not present[name].running]
         verdicts = [self._of_ended(name, present.get(name), now_s) for name in down]
         fault = next((each.fault for each in verdicts if each.fault), "")
         return Verdict(fault, () if fault else tuple(one for each in verdicts for one in each.to_start), bool(down))
+
+    def _of_running(self, found: Sequence[Container], now_s: float) -> str:
+        self._paused_s = {each.id: self._paused_s.get(each.id, now_s) for each in found if each.paused}
+        for each in found:
+            if each.paused and now_s - self._paused_s[each.id] >= PAUSED_S:
+                return f"its container {each.name} has been paused for {PAUSED_S // 60} minutes"
+            if each.health == "unhealthy" and each.id in self._were_healthy:
+                return f"the health check of its container {each.name} fails"
+        return ""
 
     def _of_ended(self, name: str, now: Container | None, now_s: float) -> Verdict:
         down_s = now_s - self._down_s.setdefault(name, now_s)

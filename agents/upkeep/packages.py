@@ -43,6 +43,8 @@ _UNFINISHED: Final = ("half-installed", "unpacked", "half-configured")
 _RPM_LOCKS: Final = ("var/lib/rpm/.rpm.lock", "usr/lib/sysimage/rpm/.rpm.lock")
 _FLOCK: Final = struct.Struct("hhqqi4x")
 _SHOWN: Final = "FragmentPath,SourcePath,ExecStart,Requires,BindsTo,PartOf"
+_PROSE: Final = re.compile(rb"(?m)(^|\s)#.*|\b(echo|printf) [^;&|\n]*")
+"""Comments and messages of a script stop no unit."""
 _KEY: Final = "package"
 
 
@@ -117,7 +119,7 @@ class Packages:
 
         def names_it(package: str) -> bool:
             scripts = [self._dpkg / "info" / f"{package}.{each}" for each in ("preinst", "prerm", "postinst")]
-            return any(word.search(each.read_bytes()) for each in scripts if each.exists())
+            return any(word.search(_PROSE.sub(b"", each.read_bytes())) for each in scripts if each.exists())
 
         fresh = (each for each in own if is_clean and _age_s(self._dpkg / "info" / f"{each}.list") < JUST_NOW_S)
         return frozenset((*(each for each in unfinished if each in own or names_it(each)), *fresh))

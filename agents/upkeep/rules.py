@@ -21,20 +21,21 @@ from agents.process import run_process
 from agents.upkeep.duty import Duty
 
 _LISTS: Final = (("nft", "--terse", "list", "ruleset"), ("iptables-save",))
+_ENTRANCE: Final = re.compile(r"(?:-A PREROUTING .*-j|chain PREROUTING \{[^}]*jump) (DOCKER|\w+-HOSTPORT-DNAT)\b")
+"""Without this jump, no client reaches the rules that publish a port."""
 LIST_MS: Final = 5000
 Marks = frozenset[tuple[str, str]]
-"""Tables, each with an address or network that it names."""
+"""Tables, each with an address, network or entrance that it names."""
 
 
 def marks_of(listing: str, networks: Iterable[str]) -> Marks:
     wanted = {str(part) for each in map(ip_interface, networks) for part in (each.ip, each.network)}
     tables = re.split(r"(?m)^(?=table |\*\w)", listing)
-    return frozenset(
-        (table.partition("\n")[0], each)
-        for table in tables
-        for each in wanted
-        if re.search(rf"(?<![\d.]){re.escape(each)}(?!\d)", table)
-    )
+    found = set()
+    for table in tables:
+        if named := [each for each in wanted if re.search(rf"(?<![\d.]){re.escape(each)}(?!\d)", table)]:
+            found |= {(table.partition("\n")[0], each) for each in (*named, *_ENTRANCE.findall(table))}
+    return frozenset(found)
 
 
 class Rules:

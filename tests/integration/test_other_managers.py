@@ -157,8 +157,9 @@ def test_the_containers_of_a_project_are_watched_and_never_run_twice(hosts):
     hosts.sh("n1", "podman kill mall-web")
     hosts.wait(lambda: running(hosts, "n1") == ["mall-web", "mall-worker"], "the container does not return")
     hosts.wait(lambda: page(hosts, "n2", url), "no page")
-    hosts.sh("n1", "nft flush ruleset")
-    hosts.wait(lambda: page(hosts, "n2", url), "the rules do not return")
+    for removal in ("iptables -t nat -F PREROUTING", "nft flush ruleset"):
+        hosts.sh("n1", removal)
+        hosts.wait(lambda: page(hosts, "n2", url), "the rules do not return")
     assert not failures(hosts, "mall")
 
     hosts.sh("n1", "crm --force --wait resource move mall n2")

@@ -22,7 +22,7 @@ ADDRESS = "10.77.0.100"
 BOTH = ["shop-web-1", "shop-worker-1"]
 PAGE = rig_image.PROJECT / "docs/guide/other-managers.md"
 INSTALL = """set -e
-cat > /etc/systemd/system/shop.service
+sed 's/up -d/& web/' > /etc/systemd/system/shop.service  # The worker only starts as a dependency.
 echo "ExecStartPost=/bin/sh -c 'while [ -e /run/slow ]; do sleep 1; done'" >> /etc/systemd/system/shop.service
 echo TimeoutStopSec=90 >> /etc/systemd/system/shop.service  # the default outside the rig
 rm -f /usr/sbin/policy-rc.d
@@ -40,6 +40,7 @@ services:
     restart: unless-stopped
     init: true
     command: busybox httpd -f
+    depends_on: [worker]
     ports: ["8080:80"]
     volumes: ["./uploads:/data"]
   worker:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
 
 import pytest
@@ -9,6 +10,7 @@ from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from agents.engines.asking import Container
+from agents.engines.dependencies import with_dependencies
 from agents.engines.naming import Named, of_unit
 from agents.guests import forwarding
 from agents.upkeep.containers import REPLACE_S, RESTART_S, Watch
@@ -28,7 +30,7 @@ def named(*lines, stop="", **properties):
         ("/usr/bin/docker compose up -d", [Named("docker", project="myshop")]),
         ("/usr/bin/docker-compose -f /opt/wiki/prod.yml up", [Named("docker", project="wiki")]),
         (
-            "docker compose -p live up -d --wait-timeout 9 web db",
+            "docker compose -p live up -d --no-deps --wait-timeout 9 web db",
             [Named("docker", project="live", services=("web", "db"))],
         ),
         ("/usr/bin/podman-compose --project-directory=/opt/x up", [Named("podman", project="x")]),
@@ -155,3 +157,30 @@ UFW = """-P FORWARD DROP
 def test_ufw_must_route_the_port_inside_of_a_container(rules, published, closed):
     commands = [each.command for each in forwarding.judge(rules, [("publish", published)])]
     assert commands == ["ufw route allow proto tcp to 10.88.0.0/16 port 80"] * closed
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("image: db # depends_on: db", "web"),
+        ("depends_on: [db]", "web db disk"),
+        ("depends_on:\n    - 'disk'", "web disk"),
+        ("depends_on:\n      db:\n        condition: service_healthy", "web db disk"),
+        ('network_mode: "service:vpn"', "web vpn"),
+        ("<<: *common", ""),
+        ("links: [$BACKEND]", ""),
+    ],
+)
+def test_compose_starts_what_a_service_needs(line, expected):
+    text = f"services:\n  web:\n    {line}\n\n  db: {{volumes_from: [disk]}}\n  disk:\n  vpn:\nvolumes:\n  web:\n"
+    assert with_dependencies(["web"], [text]) == tuple(expected.split())
+
+
+def test_no_dependency_of_a_random_project_is_left_out():
+    chance = random.Random(1)
+    for _ in range(200):
+        needs = {name: chance.sample("abcdef", chance.randrange(3)) for name in "abcdef"}
+        step = " " * chance.randint(1, 4)
+        files = [f"services:\n{step}{name}:\n{step * 2}depends_on: {own}\n" for name, own in needs.items()]
+        found = set(with_dependencies(["a"], files))
+        assert found == {"a"}.union(*map(needs.get, found))

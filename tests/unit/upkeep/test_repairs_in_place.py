@@ -15,8 +15,9 @@ import pytest
 from agents.conditions import replaced
 from agents.conditions.obstacle import Unmet
 from agents.conditions.port_probe import Answer
+from agents.engines.asking import Container
 from agents.types import AgentId, OcfCode, Operation, OperationResult
-from agents.upkeep import duty, packages
+from agents.upkeep import containers, duty, packages, rules
 from agents.upkeep.addresses import Addresses
 from crm.conditions.firewalls import Door, Firewalls
 
@@ -166,3 +167,20 @@ def test_a_port_counts_on_a_spare_if_it_is_closed_twice_and_open_at_home():
     assert not firewalls.result("n1", set()).obstacles
     firewalls.on_answer(spare, Answer.FREE, 2)
     assert not firewalls.result("n1", {80}).obstacles and not firewalls.due([home, spare], "n1", 1000, 999)
+
+
+def test_a_container_may_be_paused_only_for_a_while():
+    watch, frozen = containers.Watch(0), [Container("podman", "1", "worker", running=True, paused=True)]
+    assert not watch.judge(frozen, (), 5).fault
+    assert "paused" in watch.judge(frozen, (), 5 + containers.PAUSED_S).fault
+
+
+@pytest.mark.parametrize(
+    ("table", "jump"),
+    [
+        ("*nat\n%s\n-A DOCKER -j DNAT --to-destination 10.88.0.2:80", "-A PREROUTING -m addrtype -j DOCKER"),
+        ("table inet netavark {\nchain PREROUTING {\n%s\n}\ndnat to 10.88.0.2", "jump NETAVARK-HOSTPORT-DNAT"),
+    ],
+)
+def test_rules_that_no_packet_reaches_are_lost(table, jump):
+    assert rules.marks_of(table % "", ["10.88.0.2/16"]) < rules.marks_of(table % jump, ["10.88.0.2/16"])
