@@ -81,6 +81,7 @@ primitive a ocf:heartbeat:Filesystem params device=/dev/a directory=/mnt/a fstyp
 primitive b ocf:heartbeat:Filesystem params device=/dev/b directory=/mnt/b fstype=ext4
 primitive old ocf:vigil:Dummy params stat=1
 primitive tell ocf:vigil:Notify params address=fe80::1
+primitive disk ocf:vigil:Volume params volume=disk device=/dev/drbd100 folders=/srv/x
 primitive x ocf:vigil:Dummy meta resource-stickiness=1
 group pair x meta resource-stickiness=1
 primitive pg ocf:vigil:PostgreSQL params pgdata=/srv/pg first_primary=n1 password=sesame
@@ -394,6 +395,7 @@ EDITS = {
     "relations": (Kind.DOUBT, "configure order back Mandatory: web db", ""),
     "agents": (Kind.MISTAKE, "resource param db set stat 1", PARAM.format("db", "stat", 1)),
     "roles": (Kind.MISTAKE, "resource param pg set never_promoted n9", PARAM.format("pg", "never_promoted", "n9")),
+    "volumes": (Kind.MISTAKE, "resource param disk set folders /srv/y", PARAM.format("disk", "folders", "/srv/y")),
     "versions": (
         Kind.MISTAKE,
         "resource param tell set address fe80::1%a",

@@ -35,7 +35,9 @@ def test_the_page_matches_the_tables() -> None:
 
 def test_an_option_is_read_somewhere_or_the_page_says_that_it_has_no_effect() -> None:
     paths = (path for path in (ROOT / "crm").rglob("*.py") if not str(path.relative_to(ROOT)).startswith(NOT_READERS))
-    words = set(re.findall(r"[\"']([\w#.-]+)[\"']", "\n".join(path.read_text(encoding="utf-8") for path in paths)))
+    source = "\n".join(path.read_text(encoding="utf-8") for path in paths)
+    words = set(re.findall(r"[\"']([\w#.-]+)[\"']", source))
+    words |= {value for name, value in vars(options).items() if isinstance(value, str) and name in source}
     unread = set()
     for table in TABLES:
         for option in table.values():

@@ -111,6 +111,7 @@ def test_a_stopped_unit_waits_for_a_package_that_concerns_it(node, tmp_path, pac
     dpkg = Dpkg(tmp_path)
     dpkg.works_on(package)
     if package == "other":
+        (dpkg.folder / "info/other.prerm").write_text("# see our shop\necho 'Visit the shop'\n")
         assert not dpkg.monitor(node)
         (dpkg.folder / "info/other.prerm").write_text("deb-systemd-invoke stop 'shop.service'\n")
     assert dpkg.monitor(node) and not node.starts
