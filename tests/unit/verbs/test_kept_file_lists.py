@@ -68,7 +68,7 @@ def test_the_console_shows_the_bin_and_a_path_stays_text():
     places = {"aside": kept_files.read(empty, SHOP, Selection()), "bin": kept_files.read(full, SHOP, Selection(), 2)}
     values = {"service": "shop", "selected": "shop", "most": 2, "amount": kept_files.amount, "size_text": str}
     page = Html().render("files.html", places=places, path="/<b>", paths=["/<b>"], **values)
-    for text in ("n4 is offline", "/srv/1", "newest 2 of 3", "crm files restore shop --mass", "Nothing in /&lt;b&gt;"):
+    for text in ("n4 is offline", "/srv/1", "newest 2 of 3", "Undo this deletion", "Nothing in /&lt;b&gt;"):
         assert text in page
 
 
