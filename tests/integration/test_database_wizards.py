@@ -77,7 +77,7 @@ def test_redis_keeps_the_keys_of_both_nodes_through_a_failed_attempt(site):
 
     chain = "add chain inet wall in { type filter hook input priority 0; }"
     site.sh("n2", f"nft 'add table inet wall; {chain}; add rule inet wall in iif != lo tcp dport 6379 drop'")
-    assert "open it in the firewall" in site.sh("n1", f"{wizard} --force", 1)
+    assert "ufw allow 6379/tcp" in site.sh("n1", f"{wizard} --force", 1)
     site.sh("n2", "nft delete table inet wall")
 
     site.sh("n1", f"{wizard} --force")
@@ -92,7 +92,7 @@ def test_redis_keeps_the_keys_of_both_nodes_through_a_failed_attempt(site):
     assert site.primary(102) != old
     assert site.sh(old, f"{use}; redis-cli -h {SUBNET}.102 get old") == "OK\nkey-of-n2"
     assert f"{old} has served" in site.sh("n1", "crm --force drill cache --stay 0")
-    assert site.primary(102) != old and site.sh(old, f"redis-cli -h {SUBNET}.102 get old") == "key-of-n2"
+    assert site.primary(102) != old and site.sh(old, f"{use}; redis-cli -h {SUBNET}.102 get old") == "OK\nkey-of-n2"
     site.remove("cache")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -102,25 +101,23 @@ def set_up(rig: Rig, applications: Sequence[Application]) -> None:
 
 
 def _unpack(disk: Path, node: str, applications: Sequence[Application], downloads: Path) -> None:
-    root = disk.with_suffix(".root")
-    root.mkdir()
-    call("mount", "-o", "loop", disk, root)
-    try:
-        shutil.copytree(downloads, root / PACKAGES[1:], ignore=lambda _, names: [n for n in names if n[-4:] != ".deb"])
-        for name in (each.conda for each in applications if each.conda):
-            shutil.copy(downloads / name / "bin" / name, root / "usr/local/bin")
-        shutil.copy(packages.SETTINGS / "node.sh", root / "root")
-        # A second run of dpkg has what the first one's packages need before they are unpacked.
-        install = f"dpkg --force-unsafe-io --install --skip-same-version {PACKAGES}/*.deb"
-        script = (
-            f"hostname {node}; ip link set lo up; mount -t proc proc /proc; {packages.VARIABLES} bash -e /root/node.sh; "
-            f"{install} || {install} || dpkg --configure --pending; rm -f /etc/systemd/system/timers.target.wants/*; "
-            "find /etc/systemd/system/multi-user.target.wants -type l ! -name ssh.service ! -name 'rig-*' -delete"
+    # A second run of dpkg has what the first one's packages need before they are unpacked.
+    install = f"dpkg --force-unsafe-io --install --skip-same-version {PACKAGES}/*.deb"
+    script = (
+        f"hostname {node}; ip link set lo up; mount -t proc proc /proc; {packages.VARIABLES} bash -e /root/node.sh; "
+        f"{install} || {install} || dpkg --configure --pending; rm -f /etc/systemd/system/timers.target.wants/*; "
+        "find /etc/systemd/system/multi-user.target.wants -type l ! -name ssh.service ! -name 'rig-*' -delete"
+    )
+    programs = [downloads / each.conda / "bin" / each.conda for each in applications if each.conda]
+    environment = ("env", "-i", "PATH=/usr/sbin:/usr/bin", "DEBIAN_FRONTEND=noninteractive")
+    with tempfile.TemporaryDirectory() as root:
+        steps = (
+            ("mount", "-o", "loop", disk, root),
+            ("install", "-D", "-m644", "-t", root + PACKAGES, *downloads.glob("*.deb")),
+            *(("cp", each, f"{root}/usr/local/bin") for each in programs),
+            ("cp", packages.SETTINGS / "node.sh", f"{root}/root"),
+            ("unshare", "--pid", "--net", "--uts", "--fork", "chroot", root, *environment, "sh", "-ec", script),
+            ("umount", "--recursive", root),
         )
-        environment = ("env", "-i", "PATH=/usr/sbin:/usr/bin", "DEBIAN_FRONTEND=noninteractive")
-        call(
-            "unshare", "--mount", "--pid", "--net", "--uts", "--fork", "chroot", root, *environment, "sh", "-ec", script
-        )
-    finally:
-        call("umount", root)
-        root.rmdir()
+        # A lab that starts meanwhile would inherit a public mount, and write to the disk of a running machine.
+        call("unshare", "--mount", "sh", "-ec", "\n".join(join(map(str, each)) for each in steps))
