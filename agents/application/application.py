@@ -22,6 +22,8 @@ from agents.conditions.trial import SEARCHED, Test
 from agents.unit_parts import commands, is_interpreter
 
 _LOCAL_UNITS: Final = "/etc/systemd/system"
+_BY_NAME: Final = ("/etc/{}", "/etc/{}.conf", "/etc/default/{}", "/etc/sysconfig/{}")
+"""A package may write these in its scripts, and then does not list them."""
 _TESTS: Final = re.compile(
     r"-tt?|-{0,2}(test|validate|(check|test|validate|verify)-?conf(ig)?|conf(ig)?-?(test|check))"
 )
@@ -58,7 +60,7 @@ class Application:
     def settings(self) -> Settings:
         found = Settings(self.follows)
         named = (path for path in self.unit.files if path.startswith("/etc/") or path in self._environment_files)
-        by_name = (f"/etc/{name}{end}" for name in self._names for end in ("", ".conf"))
+        by_name = (form.format(name) for name in self._names for form in _BY_NAME)
         usual = (
             *self.row.settings.split(),
             *by_name,

@@ -24,6 +24,9 @@ _HOOKS: Final = re.compile(
 )
 """In these folders of /etc, a package leaves files for other programs."""
 _SETTING: Final = re.compile(r"/etc/(?:(?:default|sysconfig)/[^/]+|(?!(?:default|sysconfig)$)([^/]+))")
+_DROP_IN: Final = re.compile(r"/etc/([^/]+)/(conf\.d|\w+-available|snippets)(/|$)")
+"""A package that has nothing else in that folder of /etc only adds to the settings of another program."""
+_OWN_FILE: Final = re.compile(r"/etc/([^/]+)/.+")
 _STATE: Final = re.compile(r"/var/(lib|spool)/(?!(misc|systemd|dpkg|ucf|cron|selinux|apparmor)(/|$))[^/]+|/srv/[^/]+")
 _UNIT: Final = re.compile(r"(/usr)?/lib/systemd/system/[^/@]+\.(service|timer|socket|path)")
 
@@ -51,10 +54,16 @@ def sorted_out(name: str, files: Iterable[str]) -> Package:
     """Return what the list of a package's files and folders says."""
     paths = sorted(set(files))
     settings = (found for each in paths if (found := _SETTING.match(each)))
+    foreign = {found[1] for each in paths if (found := _DROP_IN.match(each))}
+    foreign -= {found[1] for each in paths if (found := _OWN_FILE.fullmatch(each)) and not _DROP_IN.match(each)}
+
+    def is_own(folder: str) -> bool:
+        return folder in name or not (_HOOKS.fullmatch(folder) or (folder in foreign and name not in folder))
+
     shipped = {each: found[0] for each in paths if (found := _STATE.match(each))}
     return Package(
         name,
-        sorted({each[0] for each in settings if not _HOOKS.fullmatch(each[1] or "") or each[1] in name}),
+        sorted({each[0] for each in settings if is_own(each[1] or "")}),
         sorted(set(shipped.values())),
         list(shipped),
         [os.path.basename(each) for each in paths if _UNIT.fullmatch(each)],

@@ -32,7 +32,7 @@ _ROWS: Final = (
     Program("dovecot", "doveconf -n", "-c", state="~/Maildir /var/mail", own="/var/lib/dovecot"),
     Program("exim4", own="/var/lib/exim4"),
     Program("haproxy", "haproxy -c -q", "-f", own="/var/lib/haproxy"),
-    Program("named", "named-checkconf", "-t -c=", state="/var/cache/bind"),
+    Program("named", "named-checkconf", "-t -c=", state="/var/cache/bind /var/lib/bind", has_store=True),
     Program("nginx", "nginx -t -q", "-c -p", own="/var/lib/nginx"),
     Program("pdns pdns_server", "pdns_server --config=check", "--config-dir --config-name"),
     Program("postfix", "postconf -n", state="~/Maildir /var/mail", own="/var/lib/postfix", companions="dovecot"),

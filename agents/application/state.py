@@ -5,7 +5,8 @@ a process has a file there open for writing, or a link in other state leads ther
 One file with data makes it a finding.
 
 Other places are only named, by the unit or in its settings. They may have code that is deployed to each node. So
-they count only if a file there has changed while the unit ran, and the nodes then have different files.
+they count only if a file there has changed while the unit ran, and the nodes then have different files. A named file
+never counts without what the application keeps beside it, such as a journal.
 
 Logs, locks, caches and what is in memory or on shared storage are no state.
 """
@@ -155,7 +156,33 @@ class State:
             (writable, "ReadWritePaths= names it"),
             (self._of_package(), "its package has it"),
         ):
-            yield from ((path, why) for path in self._possible(paths) if os.path.isdir(path) or os.path.isfile(path))
+            yield from ((each, why) for path in self._possible(paths) for each in self._whole(path))
+
+    def _whole(self, path: str) -> list[str]:
+        """Return a named folder, or a named file with what belongs to it."""
+        if not os.path.isfile(path):
+            return [path] if os.path.isdir(path) else []
+        if self._may_write(parent_of(path)) and not self._has_code(place := _place_of(path)) and place != path:
+            return [place]
+        beside = (each.path for each in _entries(parent_of(path)) if each.path.startswith((f"{path}.", f"{path}-")))
+        return [path, *filter(os.path.isfile, self._possible(beside))]
+
+    def _may_write(self, path: str) -> bool:
+        """Return whether a path is meant for one of `accounts`, by its owner or its group."""
+        with suppress(OSError):
+            found = os.lstat(path)
+            return found.st_uid in self.accounts or (
+                bool(found.st_mode & stat.S_IWGRP) and found.st_gid in self._groups
+            )
+        return False
+
+    @cached_property
+    def _groups(self) -> set[int]:
+        found = set()
+        for each in self.accounts:
+            with suppress(KeyError):
+                found.add(pwd.getpwuid(each).pw_gid)
+        return found
 
     def _possible(self, paths: Iterable[str]) -> Iterator[str]:
         """Yield the real names of those paths that can have the state of one application."""
@@ -189,8 +216,9 @@ class State:
         folders = [each.path for each in _entries(path) if each.is_dir(follow_symlinks=False)]
         has_code = self._has_code(path)
         # A server that runs as root writes for its users.
-        owners = {_owner(each) for each in (path, *folders[:MAX_PLACES])} - {0}
-        writable = bool(owners & self.accounts if self.accounts else owners) and not has_code
+        writable = (
+            any(map(self._may_write if self.accounts else _owner, (path, *folders[:MAX_PLACES]))) and not has_code
+        )
         digest = digest_of(ascii((sizes, list(map(_head, small)))).encode()) if sizes else ""
         return Place(path, why, written=changed, digest=digest, writable=writable, has_code=has_code)
 
@@ -270,7 +298,7 @@ def _is_scratch_name(name: str) -> bool:
 
 
 def _place_of(file: str) -> str:
-    """Return the folder to which an open file belongs. A store has further files beside it."""
+    """Return the folder to which a file of data belongs. A store has further files beside it."""
     if found := _OF_ONE.match(file):
         return found[0]
     return file if _OF_MANY.fullmatch(parent_of(file)) or file.startswith("/etc/") else parent_of(file)

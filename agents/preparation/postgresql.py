@@ -8,16 +8,16 @@ import re
 import shutil
 import zlib
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
 from agents.conditions.obstacle import Unmet
 from agents.conditions.settings import Settings
-from agents.postgresql import layouts
+from agents.postgresql import layouts, trial
 from agents.postgresql.agent import OLDEST_VERSION
 from agents.postgresql.control import LIMITS
 from agents.postgresql.folder import SKIPPED, Folder, relink
@@ -30,6 +30,8 @@ from agents.replicated import aside
 from agents.replicated.account import Account
 from agents.replicated.files import read
 from agents.sdk import AgentFailure
+
+_LIBRARIES: Final = "shared_preload_libraries"
 
 
 def _instance(job: Job) -> dict[str, Any]:
@@ -109,11 +111,12 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     shared, watched = {}, [config, config.with_name("conf.d"), config.with_name("start.conf")]
     if not found and (folder / "global/pg_control").exists():  # A new copy gets this file last.
         try:
-            said = account.run(programs[0], "-C", "hba_file", "-D", folder, "-c", f"config_file={config}")
-            watched.append(hba := Path(said.rpartition("\n")[2]))
+            watched.append(hba := Path(_setting(given, account, "hba_file")))
             shared["pg_hba.conf"] = _rules(hba)
+            reason = _unloadable(given, account)
         except AgentFailure as failure:
             reason = re.split("(?:LOG|FATAL): +", str(failure).partition("\n")[0])[-1]
+        if reason:
             cause = f"PostgreSQL would not start with its settings: {reason}"
             found.append(condition.Obstacle(Unmet.BAD_SETTING, cause, path=str(config)))
     return Result(
@@ -122,6 +125,21 @@ def lasting(parameters: Mapping[str, str]) -> Result:
         folders=list(map(str, (folder / "pg_wal", *folder.glob("pg_tblspc/*")))),
         stamps=stamps(ENABLED_UNITS, *programs, *watched),
     )
+
+
+def _setting(given: Parameters, account: Account, name: str) -> str:
+    place = ("-D", given.pgdata, "-c", f"config_file={given.config_path}")
+    return account.run(given.programs_dir / "postgres", "-C", name, *place).rpartition("\n")[2]
+
+
+def _unloadable(given: Parameters, account: Account) -> str:
+    """Return why the next start cannot load its libraries. A trial that also fails without them proves nothing."""
+    small = {"shared_buffers": "16MB", "huge_pages": "off"}  # The real server has the memory.
+    if _setting(given, account, _LIBRARIES):
+        with suppress(OSError), account.acting():
+            reason = trial.objection(given, account, small)
+            return "" if reason and trial.objection(given, account, {**small, _LIBRARIES: ""}) else reason
+    return ""
 
 
 @contextmanager

@@ -167,7 +167,10 @@ class _Course:
             self._move(state, node)
             return self._ask(node, 0 if is_home else self._times.stay_s)
         except _Ended as ended:
-            return Visit(node, ended.outcome, ended.reason)
+            # A former primary can fail to become a standby, long before the way back.
+            failed = self._caused(state_of(self._target), self._earlier) if ended.outcome is Outcome.UNTRIED else []
+            errors_there = [f"{_in_words(each).rstrip('.')}." for each in failed if each.node.name == node]
+            return Visit(node, ended.outcome, " ".join((*errors_there[:1], ended.reason)))
 
     def _await_data(self, node: str, limit_s: float) -> ClusterState:
         """Wait until a move would lose nothing."""

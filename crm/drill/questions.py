@@ -99,11 +99,17 @@ def choose(target: Target, state: ClusterState, subject: Subject, home: str) -> 
             answered += _instead(target, question, other) if problem else [question]
         if not answered and not (bare := Question(ip, _NEIGHBOUR)).problem(target, other):
             answered = [bare]
-        if not any(each.check != _NEIGHBOUR for each in answered):
-            gaps.append(f"No port of {ip} is asked, so only its monitors judge the application.")
+        gaps += _weaknesses(ip, answered, checks)
         chosen += answered
         gaps += (*ports.untested_tcp(ip, tcp, urls), *_untested_udp(udp))
     return chosen, list(dict.fromkeys(gaps))
+
+
+def _weaknesses(ip: str, answered: Sequence[Question], checks: Sequence[str]) -> Iterator[str]:
+    if not any(each.check != _NEIGHBOUR for each in answered):
+        yield f"No port of {ip} is asked, so only its monitors judge the application."
+    if any(each.check == DNS_CHECK for each in answered) and all(map(url_of, checks)):
+        yield "Any DNS answer counts, even without a zone. A --check with dig can ask for one of your names."
 
 
 def _instead(target: Target, question: Question, other: str) -> list[Question]:

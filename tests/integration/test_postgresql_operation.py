@@ -8,6 +8,7 @@ import socket
 from contextlib import ExitStack, closing, suppress
 from http.client import HTTPConnection
 from pathlib import Path
+from unittest import mock
 
 import bare_postgresql
 import pytest
@@ -15,6 +16,7 @@ from bare_postgresql import PROGRAMS, group_of
 
 from agents.postgresql.cancellations import has_warning
 from agents.postgresql.wire import SqlError
+from agents.preparation import postgresql as preparation
 from agents.replicated import sight
 from agents.replicated.record import COPY_ANEW
 from agents.replicated.sight import Sight
@@ -78,6 +80,12 @@ def test_a_setting_is_tried_before_it_can_stop_the_copies(programs, monkeypatch)
         assert n1.sql("SHOW max_locks_per_transaction") == "32"
 
         reload(pair, settings="max_locks_per_transaction=32")
+        n2.sql("ALTER SYSTEM RESET shared_preload_libraries")
+        for library, count in (("nosuchlib", 1), ("auto_explain", 0)):  # Nobody reloads, so no keeper sees it.
+            n2.configure(f"shared_preload_libraries = '{library}'")
+            with mock.patch.dict(os.environ):
+                found = preparation.lasting({"pgdata": str(n2.data), "bindir": programs}).obstacles
+            assert sum(library in each.cause for each in found) == count, found
         n1.configure("max_connections = 3")
         n1.sql("SELECT pg_reload_conf()")
         pair.until(lambda: n1.attributes["db-rejected"] == "max_connections")

@@ -187,12 +187,14 @@ class Spare:
     """A node that is meant to take a service over. The times are in seconds since 1970.
 
     `served`: when it has last served it. If that is 0, it has not since `not_since`; or never, if that is 0, too.
+    `failed_drill`: when it has failed a drill, unless it has served since. `served` may be the time of that drill.
     """
 
     service: str
     node: str
     served: int
     not_since: int = 0
+    failed_drill: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,13 +6,13 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from crm.availability.served import Served
+from crm.availability.served import Last, Served
 from crm.cib import drills
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Level
 from crm.policy import parts
-from crm.policy.model import Bundle, Clone, ClusterState, Resource
+from crm.policy.model import Bundle, Clone, ClusterState, Node, Resource
 from crm.verbs import moves
 from crm.verbs.status.model import Spare
 from crm.verbs.status.remedy import Step
@@ -38,8 +38,13 @@ def spares(state: ClusterState, about: Mapping[str, Any], results: Results) -> I
         names, places = {leaf.config_id for each in pieces for leaf in each.leaves()}, _places(top)
         for node in (each for each in state.nodes if each.name not in places and not each.is_guest):
             if is_open or results.may_run(top.leaves()[0].config_id, node.name):
-                at_ms, since_ms = served.last(names, node.name)
-                yield Spare(top.id, node.name, at_ms // 1000, since_ms // 1000)
+                yield _spare(top.id, node, served.last(names, node.name))
+
+
+def _spare(service: str, node: Node, last: Last) -> Spare:
+    failure = drills.Failure.parse(node.attributes.get(drills.FAILED.format(service), ""))
+    failed_s = failure.at_s if failure and not _is_outdated(failure, last.at_ms // 1000) else 0
+    return Spare(service, node.name, last.at_ms // 1000, last.since_ms // 1000, failed_s)
 
 
 def sentences(known: Sequence[Spare], when: Callable[[int], str] | None = None, *, full: bool = False) -> list[str]:
@@ -58,9 +63,15 @@ def sentences(known: Sequence[Spare], when: Callable[[int], str] | None = None, 
 
 def last_served(spare: Spare, when: Callable[[int], str]) -> str:
     """Return the words after "n2 has"."""
+    if spare.failed_drill:
+        return f"failed a drill at {when(spare.failed_drill)}"
     if spare.served:
         return f"last served it at {when(spare.served)}"
     return f"not served it since {when(spare.not_since)}" if spare.not_since else "never served it"
+
+
+def _is_outdated(failure: drills.Failure, served_s: int) -> bool:
+    return served_s > failure.at_s + CLOCKS_S
 
 
 def _moment(at_s: int) -> str:
@@ -87,7 +98,7 @@ def failed_drills(state: ClusterState, known: Sequence[Spare], results: Results)
             top = state.by_id.get(name.removeprefix(prefix)) if name.startswith(prefix) else None
             if top is None or not top.leaves() or (failure := drills.Failure.parse(value)) is None:
                 continue
-            has_served = node.name in _places(top) or last.get((top.id, node.name), 0) > failure.at_s + CLOCKS_S
+            has_served = node.name in _places(top) or _is_outdated(failure, last.get((top.id, node.name), 0))
             if not has_served and results.may_run(top.leaves()[0].config_id, node.name):
                 when = _moment(failure.at_s)
                 text = f"{node.name} has failed the drill of {top.id} at {when}: {failure.text.rstrip('.')}."

@@ -75,6 +75,27 @@ def test_a_counter_changes_the_digest_of_its_folder_and_a_log_does_not(tmp_path,
     assert digest_with("counter", "1") != digest_with("counter", "2") == digest_with("shop.log.1.gz", "x")
 
 
+@pytest.mark.parametrize(
+    ("mode", "is_own_group", "places"),
+    [
+        (0o775, True, ["zones"]),
+        (0o755, True, ["zones/a.db", "zones/a.db.jnl"]),
+        (0o775, False, ["zones/a.db", "zones/a.db.jnl"]),
+    ],
+)
+def test_a_named_file_comes_with_what_lies_beside_it(tmp_path, look, monkeypatch, mode, is_own_group, places):
+    for name in ("a.db", "a.db.jnl", "a.db.lock", "b.db"):
+        made(tmp_path / "zones" / name).parent.chmod(mode)
+    monkeypatch.setattr(state.State, "accounts", {os.getuid() + 1})
+    monkeypatch.setattr(state.State, "_groups", {os.getgid() + (not is_own_group)})
+    found = look(ExecStart=command(f"/opt/shop/serve {tmp_path}/zones/a.db")).places
+    assert list(found) == places and found[places[0]].writable is (places == ["zones"])
+
+
+def test_the_defaults_of_an_init_script_are_settings():
+    assert {"/etc/default/shop", "/etc/sysconfig/shop"} <= application().settings.files.keys()
+
+
 def test_a_log_that_the_settings_name_is_no_state(tmp_path, look):
     start = command(f"/opt/shop/serve --access-log={tmp_path}/a/requests")
     with made(tmp_path / "a/requests").open("a"):
@@ -96,6 +117,12 @@ def test_the_files_of_a_package_are_sorted_out():
     found = packages.sorted_out("pdns", files.split())
     assert (found.settings, found.state) == (["/etc/default/pdns", "/etc/powerdns"], ["/var/lib/powerdns"])
     assert (found.units, found.cron_jobs) == (["pdns.service"], ["/etc/cron.d/pdns"])
+
+
+def test_a_drop_in_for_another_program_does_not_bring_all_its_settings():
+    files = "/etc/apache2 /etc/apache2/conf-available /etc/apache2/conf-available/cal.conf /etc/nginx/snippets/cal"
+    files += " /etc/cal-server/conf.d/a /etc/dav/conf.d/a /etc/dav/main"
+    assert packages.sorted_out("cal", files.split()).settings == ["/etc/cal-server", "/etc/dav"]
 
 
 @pytest.mark.needs("nginx", "apt-get")

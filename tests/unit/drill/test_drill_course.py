@@ -19,6 +19,7 @@ from crm.verbs import attributes, failures, moves
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.problems import VerbError
 from crm.verbs.resources import state_of
+from crm.verbs.status import served
 from crm.verbs.status.read import read
 
 IP = "192.0.2.9"
@@ -152,6 +153,22 @@ def test_a_question_without_an_answer_before_the_drill_is_not_proven():
     assert "even before the drill" in result.unproven[0] and "No port" in result.unproven[1]
 
 
+def test_a_failure_that_bars_the_way_back_is_quoted():
+    cluster = Cluster("primitive web ocf:vigil:Stateful meta migration-threshold=1\nclone dbs web meta promotable=true")
+    for node in ("n1", "n2", "n3"):
+        attributes.put(cluster, attributes.transient(node, "master-web"), "10")
+    cluster.settle()
+    made = plan.plan(cluster, "dbs", ["n2"])
+
+    def break_home(text):
+        if "Moving dbs to" in text:
+            failure = "web_start_0@n1=1"
+            inject.operation(cluster.load(), failure, inject.parse_spec(failure), int(time.time()))
+
+    result = course.perform(made, cluster, tell=break_home, times=AT_ONCE)
+    assert result.back.outcome is Outcome.UNTRIED and "of web failed" in result.back.reason
+
+
 def test_a_failure_on_the_way_back_stays_in_the_status():
     cluster = Cluster()
     cluster.broken = {"n1"}
@@ -266,6 +283,9 @@ def test_the_status_says_when_each_spare_has_served():
         status = read(cluster.load(), about, 9000)
         assert [(each.node, each.served) for each in status.spares] == [("n2", 5000), ("n3", 0)]
         assert any(each.code == "drill-failed" for each in status.found) is is_open
+        assert served.last_served(status.spares[0], str) == (
+            "failed a drill at 4990" if is_open else "last served it at 5000"
+        )
 
 
 @pytest.mark.parametrize("value", ["", "x", "² a", "9" * 30, "-1 a"])
