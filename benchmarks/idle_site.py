@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what an idle site costs, beside an earlier release: CPU time, memory and fsyncs.
 
-Usage, as root: python benchmarks/idle_site.py [--seconds 600] [--settle 120] [--release f46240c8]
+Usage, as root: python benchmarks/idle_site.py [--seconds 900] [--settle 720] [--release f46240c8]
 
 Two labs run at the same time, one with each version. Each is the site of quiet_site.py: two nodes with systemd, an
 application with a check and a mirrored folder, and PostgreSQL. Nobody asks them anything during the measurement.
@@ -119,8 +119,8 @@ def show(node: str, old: Cost, new: Cost, seconds: float) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seconds", type=float, default=600)
-    parser.add_argument("--settle", type=float, default=120, help="seconds between the set-up and the measurement")
+    parser.add_argument("--seconds", type=float, default=900)
+    parser.add_argument("--settle", type=float, default=720, help="seconds between the set-up and the measurement")
     parser.add_argument("--release", default="f46240c8")
     options = parser.parse_args()
     with ExitStack() as stack:
