@@ -7,6 +7,7 @@ As root. All four run in the same two machines, in turn, and on the same kind of
 
 from __future__ import annotations
 
+import random
 import statistics
 import sys
 
@@ -15,7 +16,7 @@ from rig import Rig
 from rig_stages import booted, clustered, machines
 from volume_service import PATIENT
 
-ROUND_S = 3
+ROUND_S = 1
 COMMITS = f"""
 import sqlite3, sys, time
 database = sqlite3.connect(sys.argv[1] + "/bench.db", isolation_level=None)
@@ -31,7 +32,9 @@ VOLUMES = {"device": "--data-device n1=/dev/vdc --data-device n2=/dev/vdd", "fil
 def prepare(rig: Rig) -> None:
     rig.each(PATIENT)
     mirrored(rig)
-    rig.run("n1", "mkdir /srv/local /srv/recipe && drbdadm primary r0 && mount /dev/drbd0 /srv/recipe")
+    rig.run("n1", "mkdir /srv/local /srv/recipe && drbdadm primary r0")
+    # mkfs gives this small disk blocks of 1 KiB, unlike a real one.
+    rig.run("n1", "mkfs.ext4 -qF -b 4096 /dev/drbd0 && mount /dev/drbd0 /srv/recipe")
     for name, room in VOLUMES.items():
         unit = f"cat > /etc/systemd/system/{name}.service && mkdir /srv/{name}"
         rig.each(unit, "[Service]\nExecStart=/bin/sleep infinity\n")
@@ -40,9 +43,9 @@ def prepare(rig: Rig) -> None:
 
 def measure(rig: Rig, rounds: int) -> None:
     rates: dict[str, list[float]] = {name: [] for name in ("local", "recipe", *VOLUMES)}
-    for _ in range(rounds):
-        for name, found in rates.items():
-            found.append(float(rig.run("n1", f"python3 - /srv/{name}", COMMITS)))
+    for number in range(rounds):
+        for name in random.Random(number).sample(list(rates), len(rates)):
+            rates[name].append(float(rig.run("n1", f"python3 - /srv/{name}", COMMITS)))
     for name, found in rates.items():
         ratios = (
             statistics.median(a / b for a, b in zip(found, rates[peer], strict=True)) for peer in ("recipe", "local")
@@ -56,4 +59,4 @@ def measure(rig: Rig, rounds: int) -> None:
 
 if __name__ == "__main__":
     with machines(booted, clustered, prepare, user_mode=True) as made:
-        measure(made, int(sys.argv[1]) if sys.argv[1:] else 9)
+        measure(made, int(sys.argv[1]) if sys.argv[1:] else 31)
