@@ -232,7 +232,7 @@ class Driver:
         return write
 
     def _repair(self, record: Record) -> None:
-        """Do what the page tells a person, if a store keeps its application down."""
+        """Do what the page tells a person, if a store keeps its application down. A damaged one ends its clients."""
         if record.loss is not Loss.STORE:
             return
         name, service, status = record.application.name, record.application.service, self._status()
@@ -247,6 +247,11 @@ class Driver:
         ):
             self._note(f"cut{self._steps}: {name} DID NOT START, and was repaired by hand")
             self._hosts.sh(self._active, repair)
+        elif (intact := record.application.intact) and "DAMAGED" in self._hosts.sh(
+            self._active, f"! systemctl -q is-active {service} || ({intact}) || echo DAMAGED"
+        ):
+            self._note(f"cut{self._steps}: {name} HAS A DAMAGED STORE, and would need its backup")
+            self._records = [each for each in self._records if each.application is not record.application]
 
     def _await_service(self, since: float, help_out: Callable[[Record], None] = lambda _: None) -> None:
         def problem() -> str:
