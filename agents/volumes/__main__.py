@@ -52,11 +52,13 @@ def _unused(step: Callable[[Order], None], order: Order) -> None:
 
 
 def _tidy(order: Order) -> Answer:
-    mounted = mounts.points(records.need(order.name).volume.device)
+    record = records.need(order.name)
+    mounted = mounts.points(record.volume.device)
     for each in (each for each in order.folders if each not in mounted):
         content.set_aside(Path(each))
     content.remove_places(order.name, order.folders)
-    return {"kept": content.kept_beside(order.folders)}
+    changed = {each: content.changed_since(each, record.compared_ns) for each in content.kept_beside(order.folders)}
+    return {"kept": [each for each, path in changed.items() if not path], "late": list(filter(None, changed.values()))}
 
 
 def _put_back(order: Order) -> None:
@@ -123,6 +125,7 @@ def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
         work = partial(disks.create, *given) if step == "create" else lambda _: disks.pair(*given)
         return asdict(jobs.start(order.name, work))
     with jobs.alone(order.name):
+        content.thaw(order.name)  # Each change follows the end of a way back, or gives it up.
         return _CHANGES[step](order) or {}
 
 

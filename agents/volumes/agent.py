@@ -35,6 +35,7 @@ class Volume(Agent):
         try:
             with jobs.alone(self.volume):
                 mounts.release(self.device, self.log)  # Half a start may have mounted it without the owners.
+                content.thaw(self.volume)
                 self._mount()
         except Obstacle as error:
             raise AgentFailure(str(error)) from None
@@ -46,11 +47,17 @@ class Volume(Agent):
     def monitor(self) -> State:
         if not mounts.is_held(self.device):
             return State.STOPPED
-        root = content.root_of(self.volume)
-        if missing := {str(root), *shlex.split(self.folders)}.difference(mounts.points(self.device)):
+        root, folders = content.root_of(self.volume), shlex.split(self.folders)
+        if missing := {str(root), *folders}.difference(mounts.points(self.device)):
             raise AgentFailure(f"{min(missing)} is not mounted")
         if os.statvfs(root).f_flag & os.ST_RDONLY:
             raise AgentFailure("the volume has become read-only; dmesg says why")
+        was_frozen = content.is_frozen(self.volume)  # `crm unprotect` may begin or end that meanwhile.
+        for each in folders:
+            if Path(each).stat().st_dev != root.stat().st_dev:
+                raise AgentFailure(f"another mount hides the volume at {each}")
+            if os.statvfs(each).f_flag & os.ST_RDONLY and not (was_frozen or content.is_frozen(self.volume)):
+                raise AgentFailure(f"{each} is mounted read-only")
         return State.RUNNING
 
     def _mount(self) -> None:

@@ -5,6 +5,9 @@ copy gets the seal, and only a sealed volume is mounted at the folders. The firs
 From then on nothing is copied onto that folder.
 
 Nothing that lies at a folder's place is deleted or hidden. It is renamed before the volume or its copy takes the place.
+
+Other programs can write after the last comparison. On the way back, the folders are read-only from then on. An
+original cannot be locked in that way, so its later changes are reported.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -65,12 +69,16 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
         raise Obstacle(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
     seal = {**seal_of(order.name), "folders": dict.fromkeys(used, 1)} if used else {}
     durable.write(root / SEAL, json.dumps(seal))
+    if last:
+        for text in mounts.residents([Path(each) for each in order.folders]):
+            raise Obstacle(f"{text}, and would stay in the original; end it, or let it leave that folder")
+        records.save(replace(records.need(order.name), compared_ns=time.time_ns()))
     _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
     if last:
         tops = [stored(order.name, each) for each in order.folders]
-        ids = {(each.st_uid, each.st_gid) for top in tops for _, each in copying.walk(top)}
-        ids |= {(top.stat().st_uid, top.stat().st_gid) for top in tops}
-        table = owners.names({user for user, _ in ids}, {group for _, group in ids})
+        table = owners.of_files(
+            (top / name, found) for top in tops for name, found in chain([("", top.stat())], copying.walk(top))
+        )
         for kind, more in _accounts(order.units).items():
             table[kind].update(more)
         folders = dict.fromkeys((*used, *order.folders), 1)
@@ -83,6 +91,7 @@ def copy_out(order: Order, tell: Tell, *, last: bool) -> None:
     records.save(record)
     if last:
         _refuse_writers([Path(each) for each in order.folders])
+        _freeze(order.name, order.folders)
     copies = {each: _returning(record.volume, each) for each in order.folders}
     _copy(order.name, {stored(order.name, each): copy for each, copy in copies.items()}, tell, last=last)
     if last:
@@ -90,11 +99,38 @@ def copy_out(order: Order, tell: Tell, *, last: bool) -> None:
 
 
 def drop_copies(order: Order) -> None:
-    """Delete the copies of a `crm unprotect` that is given up. The volume has to serve here."""
-    record = records.need(order.name)
-    if set(order.folders) <= set(mounts.points(record.volume.device)):
+    """Delete the copies of an addition or a `crm unprotect` that is given up. The volume has to serve here."""
+    record, root = records.need(order.name), root_of(order.name)
+    points = set(mounts.points(record.volume.device))
+    if str(root) in points and (used := used_folders(order.name)):
+        durable.write(root / SEAL, json.dumps({**seal_of(order.name), "folders": dict.fromkeys(used, 1)}))
+        unused = set(root.glob("*-" + "[0-9a-f]" * 8)) - {stored(order.name, each) for each in used}
+        run("rm", "-rf", "--one-file-system", "--", *unused)
+    if set(order.folders) <= points:
         records.save(replace(record, returned={}))
         run("rm", "-rf", "--one-file-system", "--", *(_returning(record.volume, each) for each in order.folders))
+
+
+def is_frozen(name: str) -> bool:
+    return _frozen(name).exists()
+
+
+def thaw(name: str) -> None:
+    """Make the folders writable again, if `copy_out` has made them read-only."""
+    if is_frozen(name):
+        for each in filter(os.path.ismount, json.loads(_frozen(name).read_bytes())):
+            run("mount", "-o", "remount,bind,rw", each)
+        durable.delete(_frozen(name))
+
+
+def _freeze(name: str, folders: Sequence[str]) -> None:
+    durable.write(_frozen(name), json.dumps(list(folders)))
+    for each in folders:
+        run("mount", "-o", "remount,bind,ro", each)
+
+
+def _frozen(name: str) -> Path:
+    return records.RUN / f"{name}.frozen"
 
 
 def put_back(name: str) -> None:
@@ -142,6 +178,12 @@ def kept_beside(folders: Sequence[str]) -> list[str]:
     """Return what has been set aside."""
     places = map(Path, folders)
     return sorted(str(each) for place in places for each in place.parent.glob(f"{glob.escape(place.name)}.{ASIDE}.*"))
+
+
+def changed_since(kept: str, since_ns: int) -> str:
+    """Return a path of a kept original that has changed after its comparison, or ""."""
+    later = (f"{kept}/{name}" for name, found in copying.walk(Path(kept)) if found.st_ctime_ns > since_ns)
+    return next(later, "") if since_ns else ""
 
 
 def used_folders(name: str) -> set[str]:

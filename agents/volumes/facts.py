@@ -20,7 +20,9 @@ HOME: Final = "/var/lib/vigil-volumes"
 MIB: Final = 1 << 20
 NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 DEVICE: Final = re.compile(r"/dev/[A-Za-z0-9_.:+=@/-]+")
-_SYSTEM: Final = ("/bin", "/boot", "/dev", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr/bin", "/usr/lib", HOME)
+_SYSTEM: Final = ("/bin", "/boot", "/dev", "/lib", "/proc", "/run", "/sbin", "/sys", HOME)
+_PROGRAMS: Final = ("/opt/vigil", "/usr/bin", "/usr/lib", "/usr/lib64", "/usr/libexec", "/usr/sbin")
+_NODE: Final = ("/etc/corosync", "/etc/tmpfiles.d", "/root/.ssh", "/var/lib/drbd", "/var/lib/rpm", "/var/lib/systemd")
 _CLUSTER: Final = ("/etc/drbd.d", "/etc/ssh", "/etc/systemd", "/etc/vigil", "/var/lib/dpkg", "/var/lib/vigil")
 _SHARED: Final = ("/root", "/tmp", "/var/log", "/var/tmp")
 """A folder in these may move, but not the whole."""
@@ -248,7 +250,7 @@ def mistakes(folders: Sequence[str]) -> Iterator[str]:
             yield f"--data is {each!r}; expected an absolute path such as /var/lib/shop"
         elif not each.isprintable() or "\\" in each or each != each.strip():
             yield f"--data is {each!r}; expected a path without backslashes, control characters or a blank at its end"
-        elif any(overlap(each, own) for own in (*_SYSTEM, *_CLUSTER)) or each in _SHARED:
+        elif any(overlap(each, own) for own in (*_SYSTEM, *_PROGRAMS, *_NODE, *_CLUSTER)) or each in _SHARED:
             yield f"each node needs its own {each}; expected the folder of an application"
     for inner, outer in permutations(folders, 2):
         if outer.startswith("/") and PurePosixPath(inner).is_relative_to(outer):

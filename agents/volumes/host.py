@@ -129,13 +129,17 @@ def _folder(path: Path, own_device: str) -> Folder:
         return replace(found, problem=f"{inside[0]} is a mount point; expected a folder within one file system")
     if not path.is_dir():
         return replace(found, problem=f"{path} is no folder" if path.exists() else "")
-    users, groups, entries, size = {path.stat().st_uid}, {path.stat().st_gid}, 0, 0
-    for _, each in copying.walk(path):
-        users.add(each.st_uid)
-        groups.add(each.st_gid)
-        entries += 1
-        size += max(each.st_blocks * 512, _BLOCK) // (1 if each.st_mode & 0o40000 else max(each.st_nlink, 1))
-    names = owners.names(users, groups)
+    entries = size = 0
+
+    def counted() -> Iterator[tuple[Path, os.stat_result]]:
+        nonlocal entries, size
+        yield path, path.stat()
+        for name, each in copying.walk(path):
+            entries += 1
+            size += max(each.st_blocks * 512, _BLOCK) // (1 if each.st_mode & 0o40000 else max(each.st_nlink, 1))
+            yield path / name, each
+
+    names = owners.of_files(counted())
     return replace(
         found, exists=True, entries=entries, size_bytes=size, users=list(names["users"]), groups=list(names["groups"])
     )

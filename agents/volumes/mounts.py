@@ -82,6 +82,14 @@ def writers(folders: Sequence[Path]) -> Iterator[str]:
                     yield f"{_name(process)} still writes in {folder}"
 
 
+def residents(folders: Sequence[Path]) -> Iterator[str]:
+    """Yield a sentence for each process whose current folder is in one of these."""
+    for process in _processes():
+        with suppress(OSError):
+            for folder in (each for each in folders if _leads_to(process / "cwd", [str(each)], each.stat().st_dev)):
+                yield f"{_name(process)} stands in {folder}"
+
+
 def _loops(device: str) -> list[str]:
     """Return the loop devices whose files are on a device, with their partitions."""
     number = Path(device).stat().st_rdev

@@ -13,7 +13,7 @@ import pwd
 import re
 import struct
 import subprocess
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final
@@ -26,6 +26,7 @@ Table = Mapping[str, Mapping[str, int]]
 _ALL: Final = 2**32 - 1
 _DYNAMIC: Final = range(61184, 65520)
 """systemd lends these ids to units with `DynamicUser=`, and corrects the owners itself (systemd.exec(5))."""
+_ACL_USER, _ACL_GROUP = 2, 8
 _OPEN_TREE, _MOVE_MOUNT, _MOUNT_SETATTR = 428, 429, 442
 _AT_FDCWD, _AT_EMPTY_PATH, _CLONE, _FROM_DESCRIPTOR, _IDMAP = -100, 0x1000, 1, 4, 0x100000
 
@@ -42,6 +43,22 @@ def names(users: Iterable[int], groups: Iterable[int]) -> dict[str, dict[str, in
             with suppress(KeyError):
                 found[kind][find(each)[0]] = each
     return found
+
+
+def of_files(files: Iterable[tuple[Path, os.stat_result]]) -> dict[str, dict[str, int]]:
+    """Return the table of those who own these files, or have an entry in their ACLs."""
+    ids: dict[int, set[int]] = {_ACL_USER: set(), _ACL_GROUP: set()}
+    for path, found in files:
+        for tag, number in ((_ACL_USER, found.st_uid), (_ACL_GROUP, found.st_gid), *_acl_entries(path)):
+            ids.get(tag, set()).add(number)
+    return names(ids[_ACL_USER], ids[_ACL_GROUP])
+
+
+def _acl_entries(path: Path) -> Iterator[tuple[int, int]]:
+    with suppress(OSError):
+        for name in os.listxattr(path, follow_symlinks=False):
+            if name.startswith("system.posix_acl_"):  # See linux/posix_acl_xattr.h.
+                yield from struct.iter_unpack("<H2xI", os.getxattr(path, name, follow_symlinks=False)[4:])
 
 
 def here(table: Mapping[str, Iterable[str]]) -> dict[str, dict[str, int]]:

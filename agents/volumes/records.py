@@ -40,6 +40,8 @@ class Record:
     """This node has mounted the volume at its folders."""
     returned: Mapping[str, int] = field(default_factory=dict)
     """The inode of the complete copy that `crm unprotect` has made of each folder."""
+    compared_ns: int = 0
+    """The beginning of the last comparison of an original with its copy on the volume."""
 
 
 def find(name: str) -> Record | None:

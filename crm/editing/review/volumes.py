@@ -53,8 +53,13 @@ def _programs(cib: _Element) -> set[str]:
 
 
 def _users(cib: _Element, mount: str) -> set[str]:
-    """Return the primitives that a colocation keeps with a mount."""
-    named = {each.get("rsc") for each in cib.iter("rsc_colocation") if each.get("with-rsc") == mount}
+    """Return the primitives that run with a mount, and only after it."""
+    beside = (each.get("rsc") for each in cib.iter("rsc_colocation") if each.get("with-rsc") == mount)
+    orders = (each for each in cib.iter("rsc_order") if each.get("kind", "Mandatory") == "Mandatory")
+    return _within(cib, set(beside)) & _within(cib, {each.get("then") for each in orders if each.get("first") == mount})
+
+
+def _within(cib: _Element, named: set[str | None]) -> set[str]:
     tops = (
         each for each in cib.iterfind("configuration/resources/*") if named & {one.get("id") for one in each.iter()}
     )

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from crm.protect.data import choices, moving, nodes, resources
 from crm.protect.data.moving import Move
 from crm.protect.data.resources import Parts
+from crm.protect.data.subject import of_shell
 from crm.protect.service import Phase
 from crm.protect.work import refusal
 from crm.verbs.replication import size_text
@@ -37,7 +38,7 @@ def plan(target: Target, cib: _Element, subject: Subject, parts: Parts, new: Seq
         raise refusal(name, [f"no node has its volume mounted; see:  crm why {parts.mount}"])
     hosts = {node: nodes.inspect(target, node, order) for node in subject.nodes}
     needed, free = choices.data_bytes(hosts[home]), nodes.measure(target, home, parts.name).free_bytes
-    problems = [*choices.unfit(hosts), *choices.of_data(hosts, home)]
+    problems = [*choices.unfit(hosts), *choices.of_data(hosts, home), *of_shell(target, home, new)]
     if parts.phase is Phase.SERVING and free < (least := choices.with_margin(needed)):
         problems.append(
             f"its volume has {size_text(free)} free, and the data need {size_text(least)}; "
@@ -66,7 +67,7 @@ def plan(target: Target, cib: _Element, subject: Subject, parts: Parts, new: Seq
 
         protecting = subject.protecting(pin)
         yield replace(protecting, undo=unpin, owners=holders)
-        yield from move.actions("in", lambda run: nodes.change(run.target, home, "cancel", order))
+        yield from move.actions("in", lambda run: nodes.change(run.target, home, "drop_copies", order))
 
     def prove(run: Run) -> Report:
         # Before the switch, this guard would keep the spare from serving if the addition is given up.
@@ -92,6 +93,10 @@ def giving_up(subject: Subject, parts: Parts) -> Work:
         resources.unpin(cib, parts.name)
         resources.let_run(cib, parts.name)
 
+    def drop(run: Run) -> None:
+        nodes.change(run.target, parts.home, "drop_copies", subject.order)
+
     step = f"{subject.name} goes on without the folders that an earlier command was adding."
-    actions = (*map(subject.guarding, online), moving.committing(step, release), *work.actions)
+    dropping = Action("Delete their copies.", drop, "")
+    actions = (*map(subject.guarding, online), moving.committing(step, release), dropping, *work.actions)
     return replace(work, steps=(step, *work.steps), actions=actions)

@@ -16,10 +16,8 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from agents.replicated.aside import with_reserve
@@ -39,7 +37,6 @@ from crm.protect.service import Phase, Service, services
 from crm.verbs import hands_off
 from crm.verbs.replication import size_text
 from crm.verbs.resources import find, places, state_in
-from crm.verbs.target import local_node
 from crm.wizards.recipes import WizardError
 from crm.work.plan import Action, Report, Run, Work
 
@@ -119,7 +116,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     order, found = subject.survey(target, state, cib, service.name, Order(parts.name, parts.folders))
     online = [node for node in parts.nodes or (found.machines if parts.clone else ()) if node in found.machines]
     hosts = {node: nodes.inspect(target, node, order) for node in dict.fromkeys((home, *online))}
-    if problems := [*_of_room(home, hosts[home]), *_of_shell(target, home, parts)]:
+    if problems := [*_of_room(home, hosts[home]), *subject.of_shell(target, home, parts.folders)]:
         raise WizardError(title, problems)
 
     back = Return(parts, Move(service.name, home, order, choices.data_bytes(hosts[home]), Phase.SERVING), hosts)
@@ -185,10 +182,3 @@ def _of_room(home: str, host: Host) -> Iterator[str]:
             yield f"{home}: {folder.problem}"
         elif folder.free_bytes < (size := with_reserve(needed[folder.disk])):
             yield f"{home}: the disk below {path} has {size_text(folder.free_bytes)} free; expected {size_text(size)}"
-
-
-def _of_shell(target: Target, home: str, parts: Parts) -> Iterator[str]:
-    """Yield a problem if the unmount would end this command, as it ends each process that stands in a folder."""
-    with suppress(OSError):
-        if any(map(Path.cwd().is_relative_to, parts.folders)) and local_node(target) == home:
-            yield f"this shell stands in {Path.cwd()}, which will be unmounted; first:  cd /"

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from agents.conditions.port_probe import opening_commands
@@ -18,6 +20,7 @@ from crm.protect.work import refusal
 from crm.verbs import catching_up, fence_reach, replication
 from crm.verbs.lifecycle import resource_in, settle
 from crm.verbs.resources import find, places, state_of
+from crm.verbs.target import local_node
 from crm.work import driver
 from crm.work.plan import Action, Report, Run, Work
 
@@ -88,15 +91,11 @@ class Subject:
     def prove(self, run: Run) -> Report:
         settle(run.target)
         catching_up.wait(lambda: self._closed(run.target), OPEN_PORTS_S)
-        kept = {node: nodes.change(run.target, node, "tidy", self.order)["kept"] for node in self._online}
+        tidied = {node: nodes.change(run.target, node, "tidy", self.order) for node in self._online}
         catching_up.wait(lambda: " ".join(self._copies(run.target, safe=False)), CURRENT_S)
         remaining = (
             *self._copies(run.target, safe=False),
-            *(
-                f"{node} keeps what was there before. To discard it, there:  {shlex.join(('rm', '-r', *paths))}"
-                for node, paths in kept.items()
-                if paths
-            ),
+            *(text for node, answer in tidied.items() for text in _about_originals(node, answer)),
             "DRBD does not encrypt what it sends, and a mirror is no backup:  crm help guide/data",
         )
         proven = self.base.proof(run) if self.base.proof else Report(())
@@ -125,6 +124,20 @@ class Subject:
             if each.instance in own and each.progress.is_safe == safe:
                 folders = ", ".join(self.order.folders)
                 yield f"{each.node} has each flushed write to {folders}." if safe else f"{each.node} {each.text}."
+
+
+def _about_originals(node: str, answer: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    for path in answer.get("late", ()):
+        yield f"{path} on {node} has changed after its folder was copied. Look there for what the volume lacks."
+    if paths := answer["kept"]:
+        yield f"{node} keeps what was there before. To discard it, there:  {shlex.join(('rm', '-r', *paths))}"
+
+
+def of_shell(target: Target, home: str, folders: Sequence[str]) -> Iterator[str]:
+    """Yield a problem if this command stands in a folder that is about to be replaced."""
+    with suppress(OSError):
+        if any(map(Path.cwd().is_relative_to, folders)) and local_node(target) == home:
+            yield f"this shell stands in {Path.cwd()}, which will be replaced; first:  cd /"
 
 
 def survey(target: Target, state: ClusterState, cib: _Element, service: str, order: Order) -> tuple[Order, Survey]:

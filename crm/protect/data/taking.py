@@ -34,7 +34,7 @@ from crm.protect import obstacles, taking
 from crm.protect.data import adding, choices, moving, nodes, resources
 from crm.protect.data.moving import Move
 from crm.protect.data.resources import Parts
-from crm.protect.data.subject import Subject, open_link, survey, unable
+from crm.protect.data.subject import Subject, of_shell, open_link, survey, unable
 from crm.protect.folders.resources import mirror_of
 from crm.protect.guests import hosts as guest_hosts
 from crm.protect.guests import taking as guests
@@ -286,7 +286,7 @@ def _decide(
             for node, each in hosts.items()
             if each.guarded
         ]
-    if problems or (problems := list(choices.of_data(hosts, home))):
+    if problems or (problems := [*choices.of_data(hosts, home), *of_shell(target, home, order.folders)]):
         raise refusal(name, problems)
     needed = choices.data_bytes(hosts[home])
     volumes = _volumes(target, cib, subject, hosts, data, needed)

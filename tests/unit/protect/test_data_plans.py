@@ -311,6 +311,7 @@ def test_the_spare_guards_a_further_folder_too(monkeypatch):
     [
         ("resource param shop-data set folders /srv/other", "/srv/shop are only on the volume shop"),
         ("configure delete shop-with-data", "shop.service would no longer follow"),
+        ("configure delete shop-after-data", "shop.service would no longer follow"),
         ("configure delete shop", "shop.service would no longer follow"),
     ],
 )

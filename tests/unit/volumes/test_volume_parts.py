@@ -2,6 +2,7 @@
 
 import os
 import random
+import struct
 import subprocess
 import sys
 import threading
@@ -192,6 +193,23 @@ def test_a_job_tells_its_end_its_error_and_its_death(monkeypatch):
     assert not jobs.start("shop", lambda _: threading.Event().wait(200)).ended
     steps.perform("cancel", {"order": Order("shop").text()})
     assert jobs.progress("shop").error == "the work was interrupted"
+
+
+def test_a_change_of_an_original_after_its_comparison_is_found(tmp_path):
+    (late := tmp_path / "kept/a/upload").parent.mkdir(parents=True)
+    late.touch()
+    at_ns = late.stat().st_ctime_ns
+    assert content.changed_since(str(tmp_path / "kept"), at_ns - 1).startswith(str(late.parent))
+    assert not any(content.changed_since(str(tmp_path / "kept"), each) for each in (0, at_ns + 10**9))
+
+
+def test_those_in_an_acl_keep_their_names_too(tmp_path, monkeypatch):
+    acl = struct.pack("<I" + "HHI" * 3, 2, 1, 6, 2**32 - 1, 2, 6, 1701, 8, 4, 1801)
+    monkeypatch.setattr(os, "listxattr", lambda *_, **__: ["user.x", "system.posix_acl_default"])
+    monkeypatch.setattr(os, "getxattr", lambda *_, **__: acl)
+    monkeypatch.setattr(owners, "names", lambda *ids: ids)
+    found = tmp_path.stat()
+    assert owners.of_files([(tmp_path, found)]) == ({found.st_uid, 1701}, {found.st_gid, 1801})
 
 
 def test_what_lies_at_a_place_is_kept_and_the_copy_takes_it_once(tmp_path):
