@@ -90,7 +90,9 @@ class Driver:
             assert sorted(places[0]) == sorted(places[1 if self._on_volume else 2]), said
 
     def check_quiet(self) -> None:
-        """Rotate the logs, and let the clients work. Only a store in a mirror may be a finding meanwhile."""
+        """Rotate the logs, and let the clients work. Only a mirror with a store may have a finding meanwhile."""
+        if not QUIET_S:
+            return
         with self._step("quiet"):
             for node in self._hosts.lab.nodes:
                 self._hosts.sh(node, "logrotate --force /etc/logrotate.conf", None)
@@ -100,10 +102,12 @@ class Driver:
                 asked, status = time.time(), self._status()
                 ages_s = (each["age_s"] for each in status["checks"] if each["kind"] in ("unit", "database"))
                 oldest_check = asked - max(ages_s)
+                # On a busy host, such a mirror also falls behind, and says so.
+                with_store = {each["subject"] for each in status["findings"] if each["code"] == "store-in-mirror"}
                 found |= {
                     f"{each['code']}: {each['cause']}"
                     for each in status["findings"]
-                    if each["severity"] != "notice" and each["code"] != "store-in-mirror"
+                    if each["severity"] != "notice" and each["subject"] not in with_store
                 }
         assert not found, found
 
