@@ -37,7 +37,8 @@ _ROWS: Final = (
     Program("pdns pdns_server", "pdns_server --config=check", "--config-dir --config-name"),
     Program("postfix", "postconf -n", state="~/Maildir /var/mail", own="/var/lib/postfix", companions="dovecot"),
     Program("rabbitmq-server", has_store=True),
-    Program("slapd", "slaptest -u -Q", "-f -F", own="/var/lib/slapd"),
+    # With -Q, a spare could not tell that only the folder of the pid file is missing, as after each boot.
+    Program("slapd", "slaptest -u", "-f -F", own="/var/lib/slapd"),
     Program("smbd smb", "testparm -s", "-s= --configfile="),
     Program("squid", "squid -k parse", "-f", own="/var/spool/squid"),
     Program("unbound", "unbound-checkconf", "-c=", own="/var/lib/unbound"),
