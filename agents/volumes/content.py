@@ -72,7 +72,8 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
     if last:
         for text in mounts.residents([Path(each) for each in order.folders]):
             raise Obstacle(f"{text}, and would stay in the original; end it, or let it leave that folder")
-        records.save(replace(records.need(order.name), compared_ns=time.time_ns()))
+        if record := records.find(order.name):
+            records.save(replace(record, compared_ns=time.time_ns()))
     _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
     if last:
         tops = [stored(order.name, each) for each in order.folders]

@@ -31,6 +31,13 @@ test "$(stat -c %U:%G "a b/file")" = app:app
 test "$(cat "a b".before-vigil.*/file)" = row
 (cd "a b" && setpriv --reuid 1502 --regid 1602 --clear-groups sh -c 'echo new > new')
 job copy_in | grep "has been in use"
+mount -o remount,bind,ro "a b"
+serving monitor 2>&1 | grep "mounted read-only"
+mount -o remount,bind,rw "a b"
+serving monitor
+mount -t tmpfs none "a b"
+serving monitor 2>&1 | grep "another mount hides"
+umount "a b"
 
 mkfifo ready && exec 3<> ready
 (cd "a b" && trap '' TERM HUP && echo >&3 && exec sleep 999) & read -r <&3
