@@ -12,7 +12,10 @@ class Program(NamedTuple):
     names: str
     """Those of its units and of its executable files."""
     test: str = ""
-    """The command that tests its settings, and changes nothing."""
+    """The command that tests its settings, and changes nothing.
+
+    It has to print its errors. A spare tells by them that it only lacks a path that comes with the start.
+    """
     passes: str = ""
     """Options of the unit's command that the test needs, too. Of `-c=`, it gets only the value."""
     settings: str = ""
@@ -31,13 +34,12 @@ _ROWS: Final = (
     Program("dnsmasq", "dnsmasq --test", "-C --conf-file -7 --conf-dir", settings="/etc/dnsmasq.d", has_store=True),
     Program("dovecot", "doveconf -n", "-c", state="~/Maildir /var/mail", own="/var/lib/dovecot"),
     Program("exim4", own="/var/lib/exim4"),
-    Program("haproxy", "haproxy -c -q", "-f", own="/var/lib/haproxy"),
+    Program("haproxy", "haproxy -c", "-f", own="/var/lib/haproxy"),
     Program("named", "named-checkconf", "-t -c=", state="/var/cache/bind /var/lib/bind", has_store=True),
     Program("nginx", "nginx -t -q", "-c -p", own="/var/lib/nginx"),
     Program("pdns pdns_server", "pdns_server --config=check", "--config-dir --config-name"),
     Program("postfix", "postconf -n", state="~/Maildir /var/mail", own="/var/lib/postfix", companions="dovecot"),
     Program("rabbitmq-server", has_store=True),
-    # With -Q, a spare could not tell that only the folder of the pid file is missing, as after each boot.
     Program("slapd", "slaptest -u", "-f -F", own="/var/lib/slapd"),
     Program("smbd smb", "testparm -s", "-s= --configfile="),
     Program("squid", "squid -k parse", "-f", own="/var/spool/squid"),
