@@ -319,7 +319,10 @@ class _Course:
             if left := catching_up.wait(self._unprotected, 0 if interrupted else self._times.data_s, self._tell):
                 unproven.append(f"{left} See:  crm status")
         reason = _INTERRUPTED if interrupted else "the drill ends at the first failure"
-        visits = [self._visits.get(each) or Visit(each, Outcome.UNTRIED, reason) for each in drill.spares]
+        begun = {node: f"{reason} after the move to {node} had begun" for node, _ in self._moves}
+        visits = [
+            self._visits.get(each) or Visit(each, Outcome.UNTRIED, begun.get(each, reason)) for each in drill.spares
+        ]
         place = self._subject.place(state := state_of(self._target))
         gaps = self._gaps(state)
         measured = [replace(each, gap_s=gaps.get(each.node)) for each in visits]

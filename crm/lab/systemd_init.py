@@ -31,7 +31,7 @@ OFF = (
     *("systemd-tmpfiles-setup-dev.service", "systemd-sysctl.service", "systemd-modules-load.service"),
     "swap.target",  # Its stop is ordered after the unmounts of the host's tmpfs, and sometimes never begins.
 )
-TARGET = "[Unit]\nDescription=A node of a laboratory\nRequires=basic.target\nWants=vigild.service\nAfter=basic.target\n"
+TARGET = "[Unit]\nDescription=A node of a laboratory\nRequires=basic.target\nAfter=basic.target\n"
 CONSOLE = (
     "[Unit]\nDescription=Vigil web console\nAfter=vigild.service\n[Service]\nExecStart=\nRestart=always\nRestartSec=1s"
 )
@@ -159,6 +159,9 @@ def _write_units(config: str, log: str, environment: Mapping[str, str], console:
     if console:
         write("vigil-console.service", CONSOLE, *console)
     write("lab.target", TARGET + "Wants=vigil-console.service" * bool(console))
+    wanted = UNITS / "lab.target.wants"  # Only with such a link does systemd call vigild enabled.
+    wanted.mkdir()
+    (wanted / "vigild.service").symlink_to(UNITS / "vigild.service")
 
 
 def _pass_on_orders(keeper: socket.socket) -> None:

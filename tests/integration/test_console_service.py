@@ -64,6 +64,7 @@ def test_the_page_names_the_cause_of_a_broken_spare_and_a_drill_proves_the_repai
         page.locator("#failover").get_by_role("link", name="n2").click()
         expect(page.locator("#machine")).to_contain_text(re.compile(r"Vigil \d.*n1: up.* free.*power", re.S))
         expect(page.locator("#findings")).to_contain_text("n2 cannot take over")
+        assert "does not start at boot" not in page.locator("main").inner_text()
         expect(page.locator("#state.warning")).to_be_visible()
         look(page, "service-node")
 

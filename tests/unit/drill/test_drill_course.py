@@ -214,6 +214,7 @@ def test_an_interruption_leaves_no_constraint(times):
     if times == 1:
         result = course.perform(made, cluster, times=AT_ONCE)
         assert result.interrupted and set(outcomes(result).values()) == {"untried"}
+        assert "after the move to n2 had begun" in result.visits[0].reason
     else:
         with pytest.raises(KeyboardInterrupt):
             course.perform(made, cluster, times=AT_ONCE)
