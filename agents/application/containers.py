@@ -22,10 +22,12 @@ _AT_BOOT: Final = "podman-restart.service"
 
 def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
     named = [each for one in family for each in naming.of_unit(one.get("Id", ""), one)]
-    if not named:
+    unread = {each for one in family for each in naming.unread(one)}
+    if not (named or unread):
         return unit
     try:
         found, fixed = asyncio.run(_ask(named))
+        others = asyncio.run(Engines(os.environ, LIMIT_S).containers(map(naming.Named, sorted(unread))))
     except EngineError as error:
         lack = Obstacle(Unmet.HOST_UNFIT, f"the containers of {unit.name} are unknown: {error}", item="engine")
         return replace(unit, obstacles=(*unit.obstacles, lack))
@@ -34,12 +36,15 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         cause = f"{', '.join(strays)} runs, although {unit.name} is inactive"
         remedy = "stop the container. Or start the unit, if the service belongs on this node"
         obstacles.append(Obstacle(Unmet.NOT_NOW, cause, remedy))
+    own = {each.id for each in found}
+    armed = [each for each in others if each.starts_at_boot and each.id not in own]
     published = sorted({place for each in found if each.running for place in each.ports})
     return replace(
         unit,
         obstacles=(*unit.obstacles, *obstacles),
         containers=[each.name for each in found],
         restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
+        maybe_own=[each.name for each in armed if each.engine == naming.DOCKER or _podman_starts_them()],
         volumes=sorted({path for each in found for path in each.written}),
         listens=sorted({*unit.listens, *published}),
         forwarded=published,

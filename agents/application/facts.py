@@ -83,6 +83,8 @@ class Unit:
     """The folders and files that its containers may write."""
     forwarded: Sequence[tuple[str, int]] = ()
     """Those of `listens` that its containers publish."""
+    maybe_own: Sequence[str] = ()
+    """Other containers that start at boot, if it starts some whose names its commands do not tell."""
 
     def __post_init__(self) -> None:
         complete(self)

@@ -35,8 +35,8 @@ def processes_in(groups: Iterable[str]) -> list[str]:
     return found[:MAX_PROCESSES]
 
 
-def programs(pids: Iterable[object]) -> list[str]:
-    """Return the replaced programs of some processes."""
+def programs(pids: Iterable[object], installed: Sequence[str] = ()) -> list[str]:
+    """Return the replaced programs of some processes. `installed`: what a restart would run."""
     judged: dict[str, bool] = {}
     for process in (Path("/proc", str(each)) for each in pids):
         with suppress(OSError):
@@ -44,8 +44,9 @@ def programs(pids: Iterable[object]) -> list[str]:
             # dpkg and rpm give the old file another name before they delete it.
             path = re.sub(r"(\.dpkg-(new|tmp)|;[0-9a-f]{8})$", "", target.removesuffix(_DELETED))
             if target.endswith(_DELETED) and path not in judged and not _HELPERS.fullmatch(os.path.basename(path)):
-                new = f"{process}/root{path}"
-                judged[path] = os.path.isfile(new) and not filecmp.cmp(process / "exe", new, shallow=False)
+                places = (path, *(each for each in installed if os.path.basename(each) == os.path.basename(path)))
+                new = next(filter(os.path.isfile, (f"{process}/root{each}" for each in places)), "")
+                judged[path] = bool(new) and not filecmp.cmp(process / "exe", new, shallow=False)
     return sorted(path for path, is_other in judged.items() if is_other)
 
 

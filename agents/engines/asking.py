@@ -25,6 +25,10 @@ _TASKS: Final = {DOCKER: ("docker/runtime-runc/moby",), PODMAN: ("crun", "runc")
 """Below `RUN`, the runtimes have a folder for each running container."""
 _AT_BOOT: Final = {DOCKER: ("always", "unless-stopped", "on-failure"), PODMAN: ("always", "unless-stopped")}
 """Docker takes the end by a power cut for a failure. podman needs podman-restart.service for a start at boot."""
+_EXIT_CODES: Final = {
+    DOCKER: ("--until=0s", "--filter=event=die", "--format={{.Actor.Attributes.exitCode}}"),
+    PODMAN: ("--stream=false", "--filter=event=died", "--format={{.ContainerExitCode}}"),
+}
 AT_ONCE: Final = 40
 """The descriptions of so many containers fit into the output of one program."""
 
@@ -52,6 +56,7 @@ class Container:
     networks: tuple[str, ...] = ()
     """Its own addresses, each with a prefix length."""
     paused: bool = False
+    removes_itself: bool = False
 
     @property
     def starts_at_boot(self) -> bool:
@@ -83,6 +88,7 @@ class Container:
             ),
             tuple(f"{each['IPAddress']}/{each['IPPrefixLen']}" for each in networks if each.get("IPAddress")),
             bool(state.get("Paused")),
+            bool(host.get("AutoRemove")),
         )
 
 
@@ -127,6 +133,12 @@ class Engines:
         for engine in sorted({each.engine for each in containers}):
             await self._call(engine, *words, *(each.id for each in containers if each.engine == engine))
 
+    async def has_succeeded(self, removed: Container) -> bool:
+        """Return whether the engine's events show that a container has ended with success."""
+        asked = ("events", f"--since={int(removed.started_s)}", f"--filter=container={removed.id}")
+        codes = await self._call(removed.engine, *asked, *_EXIT_CODES[removed.engine])
+        return codes.split()[-1:] == ["0"]
+
     async def can_disarm(self, engine: str) -> bool:
         """Return whether an engine can change a restart policy. podman has learned that in version 5.1."""
         return engine == DOCKER or "--restart" in await self._call(engine, "update", "--help")
@@ -155,7 +167,7 @@ class Engines:
 
     async def _ids(self, engine: str, named: Named, options: Sequence[str]) -> list[str]:
         try:
-            return (await self._call(engine, "ps", "-q", "--no-trunc", *options, f"--filter={_filter(named)}")).split()
+            return (await self._call(engine, "ps", "-q", "--no-trunc", *options, *_filters(named))).split()
         except EngineError:
             if named.pod and named.pod not in (await self._call(engine, "pod", "ps", "--format={{.Name}}")).split():
                 return []
@@ -193,9 +205,11 @@ def _parts(ids: Sequence[str]) -> Iterator[Sequence[str]]:
     return (ids[first : first + AT_ONCE] for first in range(0, len(ids), AT_ONCE))
 
 
-def _filter(named: Named) -> str:
-    if named.name:
-        return f"name=^/?{named.name.replace('.', '[.]')}$"
-    if named.pod:
-        return f"pod={named.pod}"
-    return f"label={COMPOSE}.project={named.project}" if named.project else f"label=PODMAN_SYSTEMD_UNIT={named.unit}"
+def _filters(named: Named) -> list[str]:
+    wanted = {
+        f"name=^/?{named.name.replace('.', '[.]')}$": named.name,
+        f"pod={named.pod}": named.pod,
+        f"label={COMPOSE}.project={named.project}": named.project,
+        f"label=PODMAN_SYSTEMD_UNIT={named.unit}": named.unit,
+    }
+    return [f"--filter={text}" for text, value in wanted.items() if value]

@@ -1,8 +1,11 @@
 """Reads from a unit's commands which containers are its own.
 
 Theory of operation. A container belongs to the unit that starts it: by its name, its pod, or its project of Compose.
-`ExecStartPre=` does not count, because it may start a database that several units share. A short shell script is read
-like a command line. What needs a shell to be understood, such as an unknown variable, names nothing.
+Several units may share a database or a proxy. So `ExecStartPre=` does not count. Neither does a restart, nor a start in
+`ExecStartPost=`, unless the unit also stops that container.
+
+A short shell script is read like a command line. What needs a shell to be understood, such as an unknown variable,
+names nothing. `unread` tells of such starts.
 
 systemctl shows a command line without its quotes. So the words of a path are joined again until they name a file.
 """
@@ -36,8 +39,11 @@ _COMPOSE_FILES: Final = tuple(
     for stem in ("compose", "docker-compose")
     for end in ("yaml", "yml")
 )
-_COMPOSE_VERBS: Final = ("up", "start", "restart", "down", "stop")
-_VERBS: Final = (*_COMPOSE_VERBS, "run", "create", "attach")
+_CREATING: Final = ("up", "run", "create")
+_STARTING: Final = (*_CREATING, "start", "attach")
+_STOPPING: Final = ("down", "stop")
+_VERBS: Final = (*_STARTING, *_STOPPING, "restart")
+_COMPOSE_VERBS: Final = ("up", "start", "restart", *_STOPPING)
 _OTHER_VERBS: Final = ("exec", "logs", "cp", "inspect", "wait", "build", "pull", "machine", "unshare")
 """Their arguments may look like a verb, as in `docker exec db service cron start`."""
 _ELSEWHERE: Final = ("-H", "--host", "--context", "--remote", "--url", "--connection", "--root")
@@ -49,7 +55,7 @@ _WITH_VALUE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """Containers that one command names. Exactly one of `name`, `pod`, `project` and `unit` is set."""
+    """Containers that one command names. At most one of `name`, `pod`, `project` and `unit` is set. None: all."""
 
     engine: str
     name: str = ""
@@ -74,11 +80,32 @@ def is_engine(program: str) -> bool:
 def of_unit(name: str, unit: Properties) -> tuple[Named, ...]:
     """Return what a unit names. This reads its scripts, and the files of its project."""
     reader = _Reader(unit)
-    found = reader.read("ExecStart", "ExecStartPost") or reader.read("ExecStop")
+    main, after, stop = (reader.read(key) for key in ("ExecStart", "ExecStartPost", "ExecStop"))
+    stopped = _with(stop, *_STOPPING)
+    found = [*_with(main, *_STARTING), *_with(after, *_CREATING)]
+    if found:
+        found += [each for _, each in (*main, *after) if each in stopped]
+    found = found or stopped or _with(main, "restart") or _with(after, "start")
     if not found and PODMAN in reader.engines:
         found = [Named(PODMAN, unit=name)]
-    is_rootless = unit.get("User", "") not in ("", "root", "0")
-    return tuple(dict.fromkeys(each for each in found if not (is_rootless and each.engine == PODMAN)))
+    return tuple(dict.fromkeys(each for each in found if _is_in_reach(each.engine, unit)))
+
+
+def unread(unit: Properties) -> set[str]:
+    """Return the engines with which a unit starts containers that it does not name, and that may have a policy."""
+    reader = _Reader(unit)
+    reader.read("ExecStart")
+    reader.read("ExecStartPost")
+    return {each for each in reader.unread if _is_in_reach(each, unit)}
+
+
+def _with(found: Sequence[tuple[str, Named]], *verbs: str) -> list[Named]:
+    return [each for verb, each in found if verb in verbs]
+
+
+def _is_in_reach(engine: str, unit: Properties) -> bool:
+    """Return whether root sees a unit's containers. Those of rootless podman are hidden."""
+    return engine != PODMAN or unit.get("User", "") in ("", "root", "0")
 
 
 class _Reader:
@@ -88,18 +115,19 @@ class _Reader:
         for path in re.findall(r"(?m)^(/.*) \(ignore_errors=\w+\)$", unit.get("EnvironmentFiles", "")):
             self._variables |= _assignments(_text(path))
         self.engines: set[str] = set()
+        self.unread: set[str] = set()
 
-    def read(self, *keys: str) -> list[Named]:
-        found: list[Named] = []
-        for program, line, _ in commands(self._unit, *keys):
+    def read(self, key: str) -> list[tuple[str, Named]]:
+        """Return what the commands of a property name, each with its verb."""
+        found: list[tuple[str, Named]] = []
+        for program, line, _ in commands(self._unit, key):
             self._folder = self._unit.get("WorkingDirectory", "").lstrip("!-") or "/"
             found += self._lines(f"{program} {line.partition(' ')[2]}", in_script=False)
         return found
 
-    def _lines(self, text: str, *, in_script: bool) -> Iterator[Named]:
-        for command in re.split(r"&&|\|\|?|[;\n]", re.sub(r"(?m)(^|\s)#.*|\\\n", " ", text)):
-            words = _words(_VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], found[0]), command))
-            words = list(takewhile(lambda each: not re.match(r"\d?[<>]|&", each), words))
+    def _lines(self, text: str, *, in_script: bool) -> Iterator[tuple[str, Named]]:
+        for command in self._commands(text):
+            words = list(takewhile(lambda each: not re.match(r"\d?[<>]|&", each), _words(command)))
             self._variables |= _assignments("\n".join(each for each in words[:2] if "$" not in each))
             place = next((at for at, each in enumerate(words) if is_engine(each)), None)
             if words[:1] in (["echo"], ["printf"], ["logger"]):
@@ -112,6 +140,16 @@ class _Reader:
                 text = _OWN_FOLDER.sub(os.path.dirname(script).replace("\\", r"\\"), _text(script))
                 yield from self._lines(text, in_script=True)
 
+    def _commands(self, text: str) -> Iterator[str]:
+        """Yield the commands with the values of their variables. One with that of a loop comes once for each value."""
+        name, values = "", list[str]()
+        for written in re.split(r"&&|\|\|?|[;\n]", re.sub(r"(?m)(^|\s)#.*|\\\n", " ", text)):
+            command = _expanded(written, self._variables)
+            if loop := re.match(r"\s*for\s+(\w+)\s+in\s(.*)", command):
+                name, values = ("", []) if _is_unknown([loop[2]]) else (loop[1], _words(loop[2]))
+            else:
+                yield from dict.fromkeys(_expanded(command, {name: each}) for each in values or [""])
+
     def _script(self, words: Sequence[str]) -> str:
         """Return the shell script that a command runs, also as the argument of a shell."""
         is_shell = bool(words) and os.path.basename(words[0]) in ("sh", "bash", "dash")
@@ -121,7 +159,7 @@ class _Reader:
                 return path
         return ""
 
-    def _of_engine(self, program: str, words: Sequence[str]) -> Iterator[Named]:
+    def _of_engine(self, program: str, words: Sequence[str]) -> Iterator[tuple[str, Named]]:
         engine = program.partition("-")[0]
         own = next((words[:at] for at, each in enumerate(words) if each[:1] != "-"), words)
         remote = self._variables.get("DOCKER_HOST", "").startswith(("tcp:", "ssh:"))
@@ -129,19 +167,29 @@ class _Reader:
             return
         self.engines.add(engine)
         verb = next((at for at, each in enumerate(words) if each in (*_VERBS, *_OTHER_VERBS)), None)
-        if verb is None or words[verb] in _OTHER_VERBS:
-            return
-        before, after = words[:verb], words[verb + 1 :]
+        if verb is None:
+            self.unread |= {engine} if _is_unknown(words[len(own) :][:1]) else set()
+        elif words[verb] not in _OTHER_VERBS:
+            found = list(self._of_verb(program, words[:verb], words[verb], words[verb + 1 :]))
+            if words[verb] in ("run", "create"):
+                is_unread = not found and any(each.startswith("--restart") for each in words)
+            else:
+                is_unread = words[verb] not in _STOPPING and (not found or _is_unknown(words[verb:]))
+            self.unread |= {engine} if is_unread else set()
+            yield from ((words[verb], each) for each in found)
+
+    def _of_verb(self, program: str, before: Sequence[str], verb: str, after: Sequence[str]) -> Iterator[Named]:
+        engine = program.partition("-")[0]
         if program != engine or "compose" in before:
-            if words[verb] in _COMPOSE_VERBS and (project := self._project(before)):
+            if verb in _COMPOSE_VERBS and (project := self._project(before)):
                 yield Named(engine, project=project, services=self._services(before, after))
-        elif words[verb] in ("run", "create"):
+        elif verb in ("run", "create"):
             names = _values(after, "--name")[:1] if {"network", "volume", "pod"}.isdisjoint(before) else ()
             yield from (Named(engine, name=each) for each in names if _NAME.fullmatch(each))
         else:
-            yield from (
-                Named(engine, pod=each) if "pod" in before else Named(engine, each) for each in _operands(after)
-            )
+            # The words of an inner command, as in `docker start $(docker ps -aq)`, are no names.
+            own = _operands(list(takewhile(lambda each: "$(" not in each and "`" not in each, after)))
+            yield from (Named(engine, pod=each) if "pod" in before else Named(engine, each) for each in own)
 
     def _services(self, options: Sequence[str], arguments: Sequence[str]) -> tuple[str, ...]:
         named = tuple(_operands(arguments, "--attach"))
@@ -176,6 +224,14 @@ class _Reader:
                 paths = [os.path.join(self._folder, " ".join(rest[:end])) for end in range(1, len(rest) + 1)]
                 found.append(next(filter(os.path.exists, reversed(paths)), paths[0]))
         return found
+
+
+def _expanded(text: str, variables: Mapping[str, str]) -> str:
+    return _VARIABLE.sub(lambda found: variables.get(found[1] or found[2], found[0]), text)
+
+
+def _is_unknown(words: Sequence[str]) -> bool:
+    return any("$" in each or "`" in each for each in words)
 
 
 def _interpolated(text: str, variables: Mapping[str, str]) -> str:

@@ -120,6 +120,12 @@ def _arrangements(check: Check, found: Unit) -> Iterator[Obstacle]:
     for name in () if check.given["cloned"] else found.restarting:
         cause = f"its container {name} has a restart policy, so it can start at boot and run on two nodes"
         yield Obstacle(Unmet.STARTS_ITSELF, cause, "to switch that off", f"crm protect {found.name}", item=name)
+    for name in () if check.given["cloned"] else found.maybe_own:
+        cause = (
+            f"the container {name} starts at boot, and the commands of {found.name} do not tell whether it is theirs"
+        )
+        remedy = "if it is, it can run on two nodes: remove its restart policy, or name it in the unit. See"
+        yield Obstacle(Unmet.STARTS_ITSELF, cause, remedy, "crm help guide/other-managers", item=name)
     if found.overridden:
         cause = f"a drop-in of {found.name} outranks the cluster's, and sets {', '.join(found.overridden)}"
         yield Obstacle(Unmet.OVERRIDDEN, cause, "give it an earlier name", f"systemctl cat {found.name}")
@@ -136,7 +142,7 @@ def _with_replaced(result: Result, application: Application) -> Result:
     # People who deploy their own scripts restart them as they see fit.
     files = found.files if application.package.name else {}
     # The cluster takes a restart by hand for no failure, and leaves the address and the other units alone.
-    for path in replaced.programs(pids) or replaced.scripts(files, pids, application.notes):
+    for path in replaced.programs(pids, found.programs) or replaced.scripts(files, pids, application.notes):
         old = replaced.obstacle(path, "to restart only this unit", f"systemctl restart {found.name}")
         return replace(
             result, obstacles=(*result.obstacles, old), stamps={**result.stamps, **stamps(f"/proc/{pids[0]}")}

@@ -28,6 +28,8 @@ class Verdict:
     fault: str = ""
     to_start: tuple[Container, ...] = ()
     is_in_doubt: bool = False
+    failed_early: tuple[Container, ...] = ()
+    """They have failed before a monitor saw them run. Each may be a job, so a person decides about another start."""
 
 
 class Watch:
@@ -41,10 +43,17 @@ class Watch:
         self._paused_s: dict[str, float] = {}
         self._crashes: dict[str, list[float]] = {}
 
+    def removed(self, found: Sequence[Container]) -> list[Container]:
+        """Return the containers that may be jobs, and that have taken their exit codes with them."""
+        present = {each.name for each in found}
+        gone = (each for name, each in self._expected.items() if name not in present)
+        return [each for each in gone if each.removes_itself and not each.ports]
+
     def judge(self, found: Sequence[Container], with_policy: Collection[str], now_s: float) -> Verdict:
         """`with_policy`: the names of the containers that were created with a restart policy."""
         present = {each.name: each for each in found}
         any_runs = any(each.running for each in found)
+        early = []
         for each in found:
             is_daemon = bool(each.ports or each.policy) or each.name in with_policy
             if each.running:
@@ -53,14 +62,18 @@ class Watch:
                 self._were_healthy |= {each.id} if each.health == "healthy" else set()
             elif not each.exit_code and each.started_s > 0 and any_runs and not is_daemon:
                 self._expected.pop(each.name, None)  # It is a job, such as a migration.
-            elif each.exit_code and is_daemon and each.started_s >= self._began_s:
-                self._expected.setdefault(each.name, each)
+            elif each.exit_code and each.started_s >= self._began_s and each.name not in self._expected:
+                if is_daemon:
+                    self._expected[each.name] = each
+                else:
+                    early.append(each)
         if fault := self._of_running(found, now_s):
             return Verdict(fault)
         down = [name for name in self._expected if name not in present or not present[name].running]
         verdicts = [self._of_ended(name, present.get(name), now_s) for name in down]
         fault = next((each.fault for each in verdicts if each.fault), "")
-        return Verdict(fault, () if fault else tuple(one for each in verdicts for one in each.to_start), bool(down))
+        to_start = () if fault else tuple(one for each in verdicts for one in each.to_start)
+        return Verdict(fault, to_start, bool(down), tuple(early))
 
     def _of_running(self, found: Sequence[Container], now_s: float) -> str:
         self._paused_s = {each.id: self._paused_s.get(each.id, now_s) for each in found if each.paused}

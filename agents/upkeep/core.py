@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from agents.conditions.obstacle import Obstacle
-from agents.engines.asking import EngineError
+from agents.conditions.obstacle import Obstacle, Unmet
+from agents.engines.asking import Container, EngineError
 from agents.engines.naming import PODMAN, Named
 from agents.runner import Runner
 from agents.systemd import unit_name
@@ -25,6 +25,7 @@ from agents.upkeep.rules import Rules
 _CONTAINER: Final = AgentId("ocf", "vigil", "Container")
 _SERVICE_CHECK: Final = AgentId("ocf", "vigil", "ServiceCheck")
 ENGINE_S: Final = 20
+_EARLY: Final = "failed container"
 
 _log = logging.getLogger("vigil.executor")
 
@@ -113,7 +114,13 @@ class Upkeep:
                 await known.disarm(engines, found)
         elif any(each.running for each in found):  # Compose creates all containers before it starts one.
             await known.release(unit)
+        for each in cared.watch.removed(found) if any(each.running for each in found) else ():
+            with suppress(EngineError):  # It then counts as gone.
+                if await engines.has_succeeded(each):
+                    found.append(replace(each, running=False))
+                    duty.tell(f"its container {each.name} has done its job")
         verdict = cared.watch.judge(found, known.with_policy, time.monotonic())
+        duty.report(_EARLY, next(map(_failed_early, verdict.failed_early), None), "no container of it has failed now")
         if verdict.to_start and not duty.holds():
             verdict = containers.Verdict(f"its container {verdict.to_start[0].name} has ended")
         if verdict.fault:
@@ -143,3 +150,9 @@ class Upkeep:
         self._addresses.forget(resource)
         if (cared := self._cared.pop(resource, None)) and cared.timer:
             cared.timer.cancel()
+
+
+def _failed_early(container: Container) -> Obstacle:
+    cause = f"its container {container.name} has ended with exit code {container.exit_code} right after its start"
+    remedy = "start it after the repair, or remove it if it is a job. For the cause"
+    return Obstacle(Unmet.PART_DOWN, cause, remedy, f"{container.engine} logs {container.name}", item=container.name)

@@ -5,8 +5,10 @@ or a mix of both, and the package's own start then does nothing. So the monitor 
 finding says that the service is down. Packages start no disabled unit, and the cluster's units are disabled. So this
 node starts the unit when the package is ready.
 
-A package concerns a unit if its source has the unit's file, its program or a service that it requires. It also does if
-its scripts name the unit. rpm does not tell the state of a package, so there each clean stop during its work counts.
+A package concerns a unit if its source has the unit's file, its program or a service that it requires, also through
+others. It also does if its scripts name the unit in an order to systemd. A script may keep the name in a variable, so
+after a clean stop the name counts anywhere. rpm does not tell the state of a package, so there each clean stop during
+its work counts.
 """
 
 from __future__ import annotations
@@ -45,6 +47,7 @@ _FLOCK: Final = struct.Struct("hhqqi4x")
 _SHOWN: Final = "FragmentPath,SourcePath,ExecStart,Requires,BindsTo,PartOf"
 _PROSE: Final = re.compile(rb"(?m)(^|\s)#.*|\b(echo|printf) [^;&|\n]*")
 """Comments and messages of a script stop no unit."""
+_ORDER: Final = r"\b(systemctl|deb-systemd-invoke|invoke-rc\.d|service) (?:[^;&|\n]|\\\n)*"
 _KEY: Final = "package"
 
 
@@ -115,7 +118,7 @@ class Packages:
 
     def _judged(self, unit: str, unfinished: set[str], own: set[str], *, is_clean: bool) -> frozenset[str]:
         stem = re.escape(re.split(r"@|\.\w+$", unit)[0])
-        word = re.compile(rf"(?<![\w/.-]){stem}(?![\w/-])".encode())
+        word = re.compile(rf"{'' if is_clean else _ORDER}(?<![\w/.-]){stem}(?![\w/-])".encode())
 
         def names_it(package: str) -> bool:
             scripts = [self._dpkg / "info" / f"{package}.{each}" for each in ("preinst", "prerm", "postinst")]
@@ -148,8 +151,16 @@ class Packages:
         return {row[0]: (row[1], row[2]) for row in map(str.split, listed.splitlines()) if len(row) == 3}
 
     async def _owners(self, unit: str) -> set[str]:
-        shown = unit_parts.all_properties(await self._ask(self._systemctl, "show", f"--property={_SHOWN}", "--", unit))
-        found = await self._query("--search", "--", *sorted(_spellings(_files(unit, shown))))
+        """Return the packages that may stop a unit. systemd passes a stop along a whole chain of requirements."""
+        units, files = [unit], set[str]()
+        for name in units:  # The list grows meanwhile.
+            shown = unit_parts.all_properties(
+                await self._ask(self._systemctl, "show", f"--property={_SHOWN}", "--", name)
+            )
+            needed = unit_parts.named(shown, "Requires", "BindsTo", "PartOf")
+            units += sorted(each for each in needed if each.endswith(".service") and each not in units)
+            files.update(_files(name, shown))
+        found = await self._query("--search", "--", *sorted(_spellings(files)))
         return {name for line in found.splitlines() for name in line.partition(": ")[0].split(", ")}
 
     async def _query(self, *words: str) -> str:
@@ -162,8 +173,7 @@ class Packages:
 def _files(unit: str, shown: unit_parts.Properties) -> Iterator[str]:
     """Yield the files whose packages may stop a unit. An interpreter's does not."""
     yield from (shown.get(each, "") for each in ("FragmentPath", "SourcePath"))
-    needed = (each for each in unit_parts.named(shown, "Requires", "BindsTo", "PartOf") if each.endswith(".service"))
-    yield from (f"/lib/systemd/system/{re.sub('@.*[.]', '@.', each)}" for each in (unit, *needed))
+    yield f"/lib/systemd/system/{re.sub('@.*[.]', '@.', unit)}"
     for program, line, _ in unit_parts.commands(shown, "ExecStart"):
         yield from line.split()[1:] if unit_parts.is_interpreter(program) else [program]
 

@@ -68,6 +68,11 @@ def hazards(found: Survey, units: Sequence[str], own: Collection[str], ip: str) 
                     f"On {node}, {', '.join(others)} depends on {unit}, and can start a second copy. "
                     "Remove that dependency, or protect them together."
                 )
+            if names := machine.units[unit].maybe_own:
+                yield (
+                    f"On {node}, {', '.join(names)} starts at boot. {unit} starts containers that it does not name, "
+                    "and one of these could run on two nodes: remove its restart policy, or name it in the unit."
+                )
         for path in machine.address.named_in if ip else ():
             yield f"On {node}, {path} names {ip}. If it sets that address, two nodes can have it: remove it there."
 

@@ -170,6 +170,36 @@ def test_the_containers_of_a_project_are_watched_and_never_run_twice(hosts):
     assert not running(hosts, "n2")
 
 
+def test_a_script_with_a_job_a_shared_proxy_and_a_container_that_it_does_not_name(hosts):
+    script = """#!/bin/sh
+podman run -d --replace -t --name fair-web localhost/mall:1
+podman run -d --replace --rm -v /run/gate:/gate --name fair-warm --entrypoint busybox localhost/mall:1 cat /gate
+podman run -d --replace --name fair-worker --entrypoint busybox localhost/mall:1 false
+podman start $(echo fair-extra)
+podman restart -t 0 proxy
+"""
+    hosts.everywhere(
+        f"cat > /usr/local/bin/fair <<'END'\n{script}END\nchmod +x /usr/local/bin/fair; mkfifo /run/gate; "
+        "podman run -d -t --name proxy localhost/mall:1; systemctl enable podman-restart; "
+        "podman create -t --name fair-extra --restart=always localhost/mall:1"
+    )
+    lines = ("Type=oneshot", "RemainAfterExit=yes", "KillMode=none", "ExecStart=/usr/local/bin/fair")
+    unit(hosts, "fair", *lines, "ExecStop=/usr/bin/podman stop -t 0 fair-web")
+    hosts.sh("n1", "systemctl start fair")
+    said = hosts.sh("n1", f"crm --force protect fair --ip {ip(hosts, 167)}")
+    assert "watched through fair-warm, fair-web, fair-worker." in said and "fair-extra" in said
+    hosts.wait(lambda: findings(hosts, "condition-unmet", "fair-worker has ended with exit code 1"), "no finding")
+    hosts.wait(lambda: "fair-extra starts at boot" in hosts.sh("n1", "crm status --json", None), "no finding")
+
+    hosts.sh("n1", "echo > /run/gate; podman rm fair-worker")
+    hosts.wait(lambda: not findings(hosts, "condition-unmet", "fair-worker"), "the finding stays")
+    hosts.wait(lambda: "fair-warm has done its job" in hosts.sh("n1", "crm events --kind upkeep"), "no event")
+    assert not failures(hosts, "fair")
+    hosts.sh("n1", "crm --wait resource stop fair")
+    assert all(hosts.sh(node, "podman ps -q -f name=proxy") for node in ("n1", "n2"))
+    hosts.everywhere("systemctl disable podman-restart; podman rm -f -t 0 proxy fair-extra")
+
+
 def test_a_container_takes_a_check(hosts):
     url = f"http://{ip(hosts, 166)}:8184/"
     protect = f"crm protect --container booth --image localhost/mall:1 --ip {ip(hosts, 166)} --publish 8184:80"

@@ -144,3 +144,14 @@ def test_the_shop_stays_on_its_node_without_a_failure(rig: Rig, line: str) -> No
     rig.run(home, line)
     assert (serving(rig), rig.fencings()) == (home, fencings)
     assert "fail-count" not in rig.run(home, "cibadmin -Q")
+
+
+def test_a_job_that_removes_itself_may_end(rig: Rig) -> None:
+    home = serving(rig)
+    labels = "-l com.docker.compose.project=shop -l com.docker.compose.service=worker"
+    job = f"docker run -d --rm --name warm {labels} -v /run/gate:/gate localhost/shop busybox cat /gate"
+    rig.run(home, f"mkfifo /run/gate && {job} && docker kill shop-worker-1")
+    assert serving(rig) == home  # The monitor that has started the worker has also seen the job.
+    rig.run(home, "echo > /run/gate")
+    rig.wait(home, "crm events --kind upkeep | grep 'warm has done its job'")
+    assert "fail-count" not in rig.run(home, "cibadmin -Q")

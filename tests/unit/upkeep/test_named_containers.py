@@ -11,17 +11,20 @@ from hypothesis import strategies as st
 
 from agents.engines.asking import Container
 from agents.engines.dependencies import with_dependencies
-from agents.engines.naming import Named, of_unit
+from agents.engines.naming import Named, of_unit, unread
 from agents.guests import forwarding
-from agents.upkeep.containers import REPLACE_S, RESTART_S, Watch
+from agents.upkeep.containers import REPLACE_S, RESTART_S, Verdict, Watch
 from agents.upkeep.rules import marks_of
 
 
-def named(*lines, stop="", **properties):
-    def shown(lines):
-        return "\n".join(f"{{ path={each.split()[0]} ; argv[]={each} ; ignore_errors=no ; pid=0 }}" for each in lines)
+def shown(*lines):
+    return "\n".join(
+        f"{{ path={each.split()[0]} ; argv[]={each} ; ignore_errors=no ; pid=0 }}" for each in lines if each
+    )
 
-    return list(of_unit("a.service", {"ExecStart": shown(lines), "ExecStop": shown([stop] * bool(stop)), **properties}))
+
+def named(*lines, stop="", **properties):
+    return list(of_unit("a.service", {"ExecStart": shown(*lines), "ExecStop": shown(stop), **properties}))
 
 
 @pytest.mark.parametrize(
@@ -74,6 +77,43 @@ def test_a_script_is_read_and_the_stop_counts_if_the_start_says_nothing(tmp_path
     assert named(str(script), stop="/usr/bin/docker stop web") == [Named("docker", project="books")]
 
 
+@pytest.mark.parametrize(
+    ("start", "after", "stop", "expected"),
+    [
+        ("start web", "restart proxy", "stop web", "web"),
+        ("start web", "start proxy", "", "web"),
+        ("start web", "start cron", "stop cron web", "web cron"),
+        ("start web", "run -d --name cron image", "", "web cron"),
+        ("start web && docker restart proxy && docker stop old", "", "stop web", "web"),
+        ("restart web", "restart proxy", "", "web"),
+        ("pull image", "", "stop web && docker restart proxy", "web"),
+    ],
+)
+def test_a_container_that_the_unit_only_touches_is_not_its_own(start, after, stop, expected):
+    start, after, stop = (each and f"/bin/sh -c docker {each}" for each in (start, after, stop))
+    assert [each.name for each in named(start, stop=stop, ExecStartPost=shown(after))] == expected.split()
+
+
+@pytest.mark.parametrize(
+    ("text", "names", "is_unread"),
+    [
+        ("for c in web db; do docker start $c; done", "web db", False),
+        ("ALL='a b'\nfor c in $ALL\ndo docker run -d --name ${c} --restart=always x\ndone", "a b", False),
+        ("for c in $(cat list); do docker start $c; done", "", True),
+        ("docker start $(docker ps -aq --filter label=shop)", "", True),
+        ("docker start web $MORE", "web", True),
+        ("cat list | xargs docker start", "", True),
+        ("docker $1 web", "", True),
+        ("docker run -d --restart=always shop", "", True),
+        ("docker run --rm -v $PWD:/data shop migrate; docker exec $DB reload; docker stop $OLD", "", False),
+    ],
+)
+def test_a_start_that_cannot_be_read_is_told(tmp_path, text, names, is_unread):
+    (script := tmp_path / "run").write_text(f"#!/bin/sh\n{text}\n")
+    assert [each.name for each in named(str(script))] == names.split()
+    assert unread({"ExecStart": shown(str(script))}) == ({"docker"} if is_unread else set())
+
+
 def test_the_containers_of_rootless_podman_are_not_those_of_root():
     assert named("/usr/bin/podman start web", User="shop") == []
 
@@ -108,6 +148,18 @@ def test_a_job_may_end_unless_it_had_a_restart_policy():
         watch = Watch(100)
         watch.judge([WEB, JOB], with_policy, 0)
         assert watch.judge([WEB, replace(JOB, running=False)], with_policy, 1).is_in_doubt == bool(with_policy)
+
+
+def test_a_container_that_fails_before_it_is_seen_is_told_but_not_started():
+    failed = replace(JOB, running=False, exit_code=1)
+    assert Watch(100).judge([WEB, failed], (), 0) == Verdict(failed_early=(failed,))
+    assert Watch(200).judge([WEB, failed], (), 0) == Verdict()
+
+
+def test_only_a_container_without_a_port_that_removes_itself_may_have_been_a_job():
+    watch, job = Watch(100), replace(JOB, name="warm", removes_itself=True)
+    watch.judge([replace(WEB, removes_itself=True), JOB, job], (), 0)
+    assert (watch.removed([]), watch.removed([job])) == ([job], [])
 
 
 def test_a_container_that_had_ended_before_the_start_is_left_alone():

@@ -81,10 +81,10 @@ def test_a_repair_waits_for_the_nodes_own_address_and_yields_to_a_stop(node):
 
 
 class Dpkg:
-    def __init__(self, root):
+    def __init__(self, root, systemctl="true"):
         self.folder = root / "var/lib/dpkg"
         (self.folder / "info").mkdir(parents=True)
-        self.packages = packages.Packages("true", {"PATH": os.defpath}, root)
+        self.packages = packages.Packages(systemctl, {"PATH": os.defpath}, root)
         for name, file in {
             "shop": "/lib/systemd/system/shop.service",
             "shop-data": "/opt/x",
@@ -121,6 +121,29 @@ def test_a_stopped_unit_waits_for_a_package_that_concerns_it(node, tmp_path, pac
 
 
 @pytest.mark.needs("dpkg-query")
+@pytest.mark.parametrize(("script", "waits"), [("mode=shop", False), ("systemctl --quiet stop \\\n  shop", True)])
+def test_a_unit_that_has_failed_waits_only_for_a_script_that_gives_it_orders(node, tmp_path, script, waits):
+    dpkg = Dpkg(tmp_path)
+    dpkg.works_on("other")
+    (dpkg.folder / "info/other.postinst").write_text(f"{script}\n")
+    assert dpkg.monitor(node, OperationResult(OcfCode.NOT_RUNNING, exit_reason="the unit failed: signal")) == waits
+    assert dpkg.monitor(node)
+
+
+@pytest.mark.needs("dpkg-query")
+def test_a_unit_waits_for_the_package_at_the_end_of_a_chain_of_requirements(node, tmp_path):
+    systemctl = tmp_path / "systemctl"
+    systemctl.write_text(
+        "#!/bin/sh\ncase $4 in shop.*) echo Requires=mid.service ;; mid.*) echo BindsTo=shop.service base.service ;; "
+        "base.*) echo FragmentPath=/opt/y ;; esac\n"
+    )
+    systemctl.chmod(0o755)
+    dpkg = Dpkg(tmp_path, str(systemctl))
+    dpkg.works_on("other")
+    assert dpkg.monitor(node) and not node.starts
+
+
+@pytest.mark.needs("dpkg-query")
 def test_the_wait_ends_with_its_limit_and_needs_a_dpkg_that_works(node, tmp_path):
     dpkg = Dpkg(tmp_path)
     dpkg.works_on("shop")
@@ -154,6 +177,10 @@ def test_a_program_counts_as_replaced_only_by_another_one(tmp_path):
             program.unlink()
             program.write_bytes(content + added)
             assert replaced.programs([process.pid]) == expected
+        (tmp_path / "2.0").mkdir()
+        moved = program.rename(tmp_path / "2.0/server")
+        assert not replaced.programs([process.pid], ["/bin/true"])
+        assert replaced.programs([process.pid], [str(moved)]) == [str(program)]
 
 
 def test_a_port_counts_on_a_spare_if_it_is_closed_twice_and_open_at_home():
