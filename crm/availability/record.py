@@ -16,11 +16,11 @@ from __future__ import annotations
 import heapq
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date, timedelta
 from enum import IntEnum
-from itertools import groupby, pairwise
+from itertools import chain, groupby, pairwise
 from typing import Final, NamedTuple
 
 from crm.events.availability import FOREVER_MS, Kind, Span, State, Why
@@ -33,6 +33,7 @@ DAY_MS: Final = 86_400_000
 LATEST_MS: Final = 7_258_118_400_000
 """The year 2200. A later time is damage."""
 NO_REASON: Final = Why(Kind.OTHER, "")
+_LINE: Final = re.compile(r".+")
 _UNRECORDED: Final = Why(Kind.NODE, "no node has a record of this time")
 
 
@@ -160,17 +161,34 @@ def encode(pieces: Iterable[Piece]) -> str:
     lines: dict[tuple[int, int, str, str, str, str], list[str]] = {}
     for service, begin_ms, end_ms, evidence, why in pieces:
         lines.setdefault((begin_ms, end_ms, evidence.name, why.kind, why.text, why.cause), []).append(service)
-    return "".join(json.dumps([*key, sorted(names)]) + "\n" for key, names in sorted(lines.items()))
+    return "".join(json.dumps([*key, sorted(lines.pop(key))]) + "\n" for key in sorted(lines))
 
 
 def decode(text: str) -> list[Piece]:
     """Return the pieces of a stored text, without its damaged lines."""
-    found: list[Piece] = []
-    for line in text.split("\n"):
+    return list(pieces_in(text))
+
+
+def pieces_in(text: str) -> Iterator[Piece]:
+    """Yield what `decode` returns, without keeping a whole day in memory."""
+    for line in _LINE.finditer(text):
         with suppress(ValueError, KeyError, RecursionError):
-            match json.loads(line):
+            match json.loads(line[0]):
                 case [int(begin_ms), int(end_ms), str(evidence), str(kind), str(words), str(cause), list(names)]:
                     known, why = Evidence[evidence], Why(Kind(kind), words, cause)
                     if 0 < begin_ms < end_ms < LATEST_MS:
-                        found += (Piece(str(name), begin_ms, end_ms, known, why) for name in names)
-    return found
+                        yield from (Piece(str(name), begin_ms, end_ms, known, why) for name in names)
+
+
+def missing(sent: str, stored: Callable[[str], str]) -> list[Piece]:
+    """Return the pieces of a text, without the lines that its day has already. `stored` reads a day's file."""
+    first = next(pieces_in(sent), None)
+    known = set(_LINE.findall(stored(day_file(first.begin_ms // DAY_MS)))) if first else set()
+    return [piece for line in _LINE.finditer(sent) if line[0] not in known for piece in pieces_in(line[0])]
+
+
+def extended(text: str, new: Sequence[Piece]) -> str:
+    """Return a stored text with further pieces. Only their services need a merge."""
+    names = {each.service for each in new}
+    both = merged((*(each for each in pieces_in(text) if each.service in names), *new))
+    return encode(chain(both, (each for each in pieces_in(text) if each.service not in names)))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import zlib
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -46,7 +46,7 @@ class AvailabilityFiles:
         return {name for name, evidence in last.items() if evidence is not Evidence.DELETED}, stopped
 
     def keep_stopped(self, pieces: Iterable[Piece]) -> None:
-        self._write(_STOPPED, pieces)
+        self._write(_STOPPED, record.encode(pieces))
 
     def offer(self, pieces: Iterable[Piece]) -> None:
         """Take pieces for the next `save`. Only this method may be called at any time, and never waits."""
@@ -56,22 +56,21 @@ class AvailabilityFiles:
         """Store the new pieces. If the disk refuses them, they are written with the next ones."""
         if pieces := [self._offered.popleft() for _ in range(len(self._offered))]:
             self._recent = sorted(record.merged((*self._recent, *pieces)), key=lambda each: each.end_ms)[-MAX_WAITING:]
-            self._write(record.RECENT_FILE, self._recent)
+            self._write(record.RECENT_FILE, record.encode(self._recent))
 
     def archive(self) -> None:
         """Move the recent pieces to the files of their days."""
         self._merge(self._recent)
         self._recent = []
 
-    def take(self, texts: Iterable[str]) -> Served:
+    def take(self, texts: Sequence[str]) -> Served:
         """Merge files of another member into the own ones. Return their summary."""
-        pieces = [piece for text in texts for piece in record.decode(text)]
-        self._merge(pieces)
-        return Served(pieces)
+        self._merge([piece for text in texts for piece in record.missing(text, self._read)])
+        return Served(piece for text in texts for piece in record.pieces_in(text))
 
     def summary(self) -> Served:
         names = (*self._days(), record.RECENT_FILE)
-        return Served(piece for name in names for piece in record.decode(self._read(name)))
+        return Served(piece for name in names for piece in record.pieces_in(self._read(name)))
 
     def checksums(self) -> dict[str, int]:
         """Return a checksum of each day's file."""
@@ -95,8 +94,7 @@ class AvailabilityFiles:
     def _merge(self, pieces: Iterable[Piece]) -> None:
         for name, new in record.by_day(pieces).items():
             text = self._read(name)
-            both = record.merged((*record.decode(text), *new))
-            if record.encode(both) != text:
+            if (both := record.extended(text, new)) != text:
                 self._write(name, both)
 
     def _checksum(self, name: str) -> int:
@@ -115,6 +113,6 @@ class AvailabilityFiles:
         except FileNotFoundError:
             return ""
 
-    def _write(self, name: str, pieces: Iterable[Piece]) -> None:
+    def _write(self, name: str, text: str) -> None:
         self.folder.mkdir(mode=0o750, exist_ok=True)
-        write_atomically(self.folder / name, record.encode(pieces).encode(), recycle=name == record.RECENT_FILE)
+        write_atomically(self.folder / name, text.encode(), recycle=name == record.RECENT_FILE)

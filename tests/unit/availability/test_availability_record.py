@@ -42,6 +42,17 @@ def test_a_merge_keeps_the_best_evidence_in_any_order(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(40))
+def test_the_missing_lines_alone_give_the_same_text_as_a_whole_merge(seed: int) -> None:
+    dice = random.Random(seed)
+    own = record.merged(some(dice))
+    other = record.merged(own + some(dice)[:2])
+    stored = record.encode(own)
+    assert not record.missing(stored, lambda _: stored)
+    new = record.missing(record.encode(other), lambda _: stored)
+    assert record.extended(stored, new) == record.encode(record.merged(own + other))
+
+
+@pytest.mark.parametrize("seed", range(40))
 def test_damage_costs_only_its_line(seed: int) -> None:
     dice = random.Random(seed)
     pieces = record.merged(some(dice))
