@@ -38,6 +38,16 @@ def count(gtids: Iterable[Gtid]) -> int:
     return sum(each.number for each in newest(gtids))
 
 
+def lacking(position: Gtids, gtids: Iterable[Gtid]) -> Gtids:
+    """Return the GTIDs that a position has neither reached nor passed."""
+    ends = {each.domain: each for each in newest(position)}
+    return tuple(
+        each
+        for each in gtids
+        if each not in position and not (each.domain in ends and ends[each.domain].number > each.number)
+    )
+
+
 def beyond(position: Gtids, state: Gtids, history: Gtids, writer: int) -> Gtids:
     """Return the transactions of a copy that a primary lacks. `history`: its state. `writer`: its present id.
 

@@ -19,8 +19,10 @@ _QUOTED: Final = r'`(?:[^`]|``)++`|"(?:[^"]|"")++"'
 _NAME: Final = rf"(?:{_QUOTED}|[\w$]++)"
 _GAP: Final = r"(?:\s|/\*(?!M?!)(?:(?!/\*).)*?\*/|(?:--(?=\s)|#)[^\n]*)"
 """White space or a comment. The server executes a comment that begins with /*! or /*M!."""
+_SETTING: Final = r"\w+\s*=\s*(?:[\w.]+|'\w*')"
+_FOR: Final = rf"SET\s+STATEMENT\s+{_SETTING}(?:\s*,\s*{_SETTING})*\s+FOR\s+"
 _STATEMENT: Final = re.compile(
-    rf"(?:use {_NAME}; )?{_GAP}*+(?:FLUSH\b|(?:ANALYZE|OPTIMIZE){_GAP}++TABLES?\b"
+    rf"(?:use {_NAME}; )?{_GAP}*+(?:{_FOR})?(?:FLUSH\b|(?:ANALYZE|OPTIMIZE){_GAP}++TABLES?\b"
     rf"|ALTER\s+TABLE\s+{_NAME}(?:\.{_NAME})?\s+(?:ANALYZE|OPTIMIZE)\s+PARTITION\b)",
     re.ASCII | re.DOTALL | re.IGNORECASE,
 )

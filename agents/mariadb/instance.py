@@ -146,6 +146,12 @@ class Instance:
         if folder.needs_relay_log() and not (seen.applies or seen.replicators):
             logged, replicated = (gtids.parse(seen.values[name]) for name in ("gtid_binlog_pos", "gtid_slave_pos"))
             writers |= {each.server for each in logged if each not in replicated}
+        elif folder.needs_relay_log():  # A client can choose any server_id, as the output of mariadb-binlog does.
+            logged = tuple(
+                each for each in gtids.parse(seen.values["gtid_binlog_pos"]) if each.server not in life.terms
+            )
+            if doubted := seen.unreplicated(logged):
+                writers |= {each.server for each in self._server.look().unreplicated(doubted)}
         if writers.difference(life.terms):
             folder.note_past(folder.notes.past._replace(outside=True))
         self.standby.see(seen)

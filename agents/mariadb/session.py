@@ -102,6 +102,16 @@ class Seen(NamedTuple):
         end = self.replica.get("Gtid_IO_Pos", "") if self.uses_gtids else self.relayed or ""
         return gtids.count((*self.position, *gtids.parse(end)))
 
+    def unreplicated(self, logged: Gtids) -> Gtids:
+        """Return those of some logged GTIDs that the replication cannot have brought.
+
+        A look reads the end of the relay log first. So this only proves something about the GTIDs of an earlier look.
+        """
+        applied = self.values["gtid_slave_pos"]
+        if not (self.applies or self.ids("Slave_SQL")):
+            return gtids.lacking(gtids.parse(applied), logged)
+        return gtids.lacking(gtids.parse(f"{applied},{self.replica['Gtid_IO_Pos']}"), logged) if self.uses_gtids else ()
+
     @property
     def uses_gtids(self) -> bool:
         return self.replica.get("Using_Gtid", "No") != "No"

@@ -222,6 +222,20 @@ def test_a_write_between_harmless_statements_is_kept(shared, write):
     assert shared.roles[1].sql("SHOW DATABASES LIKE 'own'") == ""
 
 
+@pytest.mark.parametrize("domain", [0, 5])
+def test_a_write_under_another_server_id_is_found_without_a_commit_of_the_primary(shared, domain):
+    standby = shared.roles[1]
+    standby.sql(f"SET gtid_domain_id = {domain}, server_id = 77; DELETE FROM app.t", unseen=True)
+    await_copy_beside_kept_data(shared)
+    assert shared.has_all(standby)
+
+
+def test_the_primary_may_log_under_any_server_id(pair):
+    with pair.roles[0].begin_sql("SET gtid_domain_id = 6, server_id = 78;" + "FLUSH PRIVILEGES;" * 300) as writer:
+        pair.until(lambda: writer.poll() is not None)
+    assert writer.returncode == 0
+
+
 def test_a_write_just_before_the_lock_is_kept(shared):
     standby, query = shared.roles[1], Session.query
 

@@ -14,12 +14,14 @@ HARMLESS = (
     "FLUSH PRIVILEGES",
     "flush\ntables",
     "ANALYZE TABLE t",
+    "SET STATEMENT max_statement_time=60, use_stat_tables = 'never' FOR ANALYZE TABLE t",
     "optimize /**/ tables a, b",
     "ALTER TABLE `a b`.c OPTIMIZE PARTITION p",
 )
 DATA = (
     "",
     "REPAIR TABLE t",
+    "SET STATEMENT sql_mode=' FOR FLUSH ' FOR DROP TABLE t",
     "DROP TABLE IF EXISTS flush",
     "ANALYZE UPDATE t SET n = 1",
     "ALTER TABLE t TRUNCATE PARTITION p",
