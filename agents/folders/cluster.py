@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from agents import measurement
 from agents.folders import words
 from agents.folders.ledger import Ledger
-from agents.folders.rules import Notes, Report
+from agents.folders.rules import Moment, Notes, Report
 from agents.folders.scope import Scope
 from agents.replicated import facts, record, rules
 from agents.replicated.cluster import Cluster, View
@@ -84,13 +84,13 @@ class Members(Cluster):
         """Tell the others what this node knows, although its instance is stopped."""
         with closing(Ledger(self.home / "ledger")) as ledger:
             notes = ledger.notes()
-        self.tell_rest(notes)
+            front = ledger.front(notes)
+        self.tell_rest(notes, front)
 
-    def tell_rest(self, notes: Notes) -> None:
+    def tell_rest(self, notes: Notes, front: Moment) -> None:
+        end = notes.end if notes.led else None
         self.tell(
-            self.sight(notes.record),
-            Report(position=notes.position, crashed=notes.leading, end=notes.end if notes.led else None),
-            {},
+            self.sight(notes.record), Report(position=notes.position, crashed=notes.leading, end=end, front=front), {}
         )
 
     def _settings(self) -> Any:

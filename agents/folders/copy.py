@@ -79,9 +79,7 @@ class Copy:
         """Files have arrived that `front` does not count yet."""
         self._front: Moment = ()
         with suppress(OSError):
-            for term, begun in self.notes.terms.items():
-                for tick in self.ledger.newest(term, 1).values():
-                    self.advance((*begun, tick))
+            self.advance(self.ledger.front(self.notes))
         self.covered: frozenset[str] = frozenset()
         self._visitors: dict[str, float] = {}
         """The mounts that the service has not used yet, each with a time just before it appeared."""

@@ -24,6 +24,7 @@ def of_spares(spares: Mapping[str, Progress], running: Collection[str], end: int
 
 
 def _copy(report: Report) -> str:
+    report = report._replace(crashed=report.crashed and not report.sending)
     marks = [name for name in ("informed", "sending", "crashed", "resting") if getattr(report, name)]
     if report.end is not None:
         marks.append(f"ended at tick {report.end}")

@@ -186,7 +186,8 @@ class Journal:
             self.last_removal = time.monotonic()
         if events & inotify.IS_FOLDER and events & inotify.MOVED_FROM:
             self._forget([number for number, each in self._folders.items() if is_within(each, name)])
-        if events & inotify.IS_FOLDER and events & _ARRIVES:
+        # If two folders are exchanged, the other one has arrived before this one is said to leave.
+        if events & inotify.IS_FOLDER and events & (_ARRIVES | inotify.MOVED_FROM):
             for _, inner in tree.paths(self._scope, name, self._watch):
                 self.mark(inner, origin=origin and origin + inner.removeprefix(name))
 

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from agents.folders.rules import Notes, Row
+from agents.folders.rules import Moment, Notes, Row
 
 PAGE: Final = 2000
 _BELOW: Final = "name > ? and name < ?"
@@ -123,6 +123,12 @@ class Ledger:
         query = "select name, tick from files where term = ? and mtime not null order by tick desc limit ?"
         with self._using() as database:
             return {os.fsdecode(name): tick for name, tick in database.execute(query, (term, limit))}
+
+    def front(self, notes: Notes) -> Moment:
+        """Return the moment of the latest file that a spare has received. It is empty if the notes cannot tell."""
+        ticks = ((begun, self.newest(term, 1).values()) for term, begun in notes.terms.items())
+        latest = [(*begun, tick) for begun, newest in ticks for tick in newest]
+        return max([tuple(notes.position), *latest]) if notes.terms else ()
 
     def marks(self, folder: str) -> dict[str, int]:
         """Return a number for each part of a folder's content. It changes with the name, and with a file's stamp."""

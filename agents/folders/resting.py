@@ -28,7 +28,9 @@ def examine(scope: Scope, home: Path, units: Sequence[str] = ()) -> Report:
                 shutil.copyfile(home / name, Path(place, name))
         with closing(Ledger(Path(place, "ledger"))) as ledger:
             notes = ledger.notes()
-            return rules.report(notes, _evidence(scope, ledger, units))._replace(resting=True)
+            return rules.report(notes, _evidence(scope, ledger, units))._replace(
+                resting=True, front=ledger.front(notes)
+            )
 
 
 def _evidence(scope: Scope, ledger: Ledger, units: Sequence[str]) -> Evidence:

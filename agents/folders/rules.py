@@ -217,7 +217,7 @@ class Report(NamedTuple):
     digest: str = ""
     """It is equal for equal work, as when one package was installed on both nodes."""
     front: Sequence[int] = ()
-    """The moment of the latest change that a running spare has. Version 0.4.0 names none, and gives no files."""
+    """The moment of the latest change that a spare has. Version 0.4.0 names none, and gives no files."""
     complete: Sequence[int] = ()
     final: bool | None = None
     """It has seen that no source runs, and has placed all that it had received. Version 0.4.0 does not tell."""
@@ -441,7 +441,9 @@ def givers(me: str, record: Record | None, reports: Mapping[str, Report]) -> lis
     source = reports.get(record.primary, Report())
     if source.sending or _has_ended_with(source, own) or own.health not in (*_WHOLE, Health.SHAKEN):
         return []
-    able = {node: each for node, each in reports.items() if each.front and each.health != Health.UNMOUNTED}
+    able = {
+        node: each for node, each in reports.items() if each.runs and each.front and each.health != Health.UNMOUNTED
+    }
     later = (
         node for node, each in able.items() if each.front[0] == record.era and tuple(each.front) > tuple(own.complete)
     )
@@ -482,8 +484,12 @@ def _is_further(other: Report, own: Report, entitled: bool) -> bool:
     """Return whether another spare has got further. The front of one that still catches up says little."""
     if other.health not in (*_WHOLE, Health.CHECKING, "") or other.position[0] != own.position[0]:
         return False
-    if entitled and other.front and own.front:
+    if other.runs and entitled and other.front and own.front:
         return (*other.front, *other.position) > (*own.front, *own.position)
+    # A file that stays open holds both positions back. So only its front tells what a stopped copy has got meanwhile.
+    was_complete = not other.runs and tuple(other.position[:3]) == tuple(own.position[:3])
+    if was_complete and own.front and tuple(other.front) > tuple(own.front):
+        return True
     return tuple(other.position) > tuple(own.position)
 
 

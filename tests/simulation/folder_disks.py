@@ -31,6 +31,11 @@ class Disk:
             name: Edit(Kind.LOST, tick=row.tick) for name, row in self.ledger.items() if name not in self.files
         }
 
+    @property
+    def front(self):
+        latest = (tuple(self.notes.position), *map(self.notes.moment, self.ledger.values()))
+        return max(latest) if self.notes.terms else ()
+
     def judge(self):
         found = rules.Disk(self.differences(), len(self.ledger), bool(self.ledger) and not self.files, self.booted_s)
         return rules.judge(self.notes, found, lambda *_: False)
@@ -221,7 +226,8 @@ class Machine:
     def examine(self, reports):
         disks = {node: self.world.nodes[node].disk for node, each in reports.items() if not each.health}
         return reports | {
-            node: rules.report(each.notes, each.judge())._replace(resting=True) for node, each in disks.items()
+            node: rules.report(each.notes, each.judge())._replace(resting=True, front=each.front)
+            for node, each in disks.items()
         }
 
     def source(self, members):

@@ -314,7 +314,7 @@ class World:
         if node.is_on:
             node.life = Life(self, node)
             with self.running(node), suppress(AgentFailure):
-                Members(node.given, node.life).tell_rest(node.disk.notes)
+                Members(node.given, node.life).tell_rest(node.disk.notes, node.disk.front)
 
     def act(self):
         node = self.promoted

@@ -209,6 +209,14 @@ def test_a_newer_spare_counts_although_it_gives_no_files() -> None:
     assert may_serve(PAIR, b=spare(50), c=in_standby(of_0_4_0)) == ""
 
 
+@pytest.mark.parametrize("stop", [in_standby, lambda report: report._replace(health="")])
+def test_a_stopped_spare_counts_with_the_files_that_it_has_beyond_its_position(stop) -> None:
+    assert may_serve(PAIR, b=spare(50), c=stop(spare(50, front=60))) == ""
+    assert may_serve(THREE, b=spare(50, front=70), c=stop(spare(60))) == ""
+    assert may_serve(PAIR, b=spare(50, front=60), c=stop(spare(50, front=60))) == "b"
+    assert not rules.givers("b", THREE, {"b": spare(50), "c": stop(spare(60))})
+
+
 def test_a_spare_that_is_damaged_or_still_catches_up_holds_nobody_up() -> None:
     assert may_serve(THREE, b=spare(50), c=spare(60)._replace(health=Health.OLD)) == "b"
     assert may_serve(PAIR, b=spare(50), c=spare(3, front=60)) == "b"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import random
 import shutil
@@ -15,6 +16,7 @@ import pytest
 
 from agents.folders import outward, resting, scan, tree
 from agents.folders.copy import Copy, row_for
+from agents.folders.journal import Journal
 from agents.folders.ledger import Ledger
 from agents.folders.placing import Placer
 from agents.folders.rules import Health, Report, Work
@@ -52,6 +54,27 @@ def test_a_deleted_file_is_told_from_one_that_a_snapshot_lacks(source: Copy, sho
     assert (examined(source).health, examined(source).work) == (Health.EDITED, Work.STRAY)
     os.utime(shop, ns=(before_ns, before_ns))
     assert (examined(source).health, examined(source).work) == (Health.SHAKEN, Work.NONE)
+
+
+def test_a_stopped_spare_names_its_latest_file(source: Copy, shop: Path) -> None:
+    source.resign()
+    source.note(terms={"next": (1, 2, 2)}, position=(1, 2, 2, 5))
+    name = str(shop / "3")
+    source.ledger.write([(name, source.ledger.row(name)._replace(term="next", tick=9))])
+    assert examined(source).front == (1, 2, 2, 9)
+
+
+@pytest.mark.parametrize("name", ["new", "old/inner"])
+def test_two_folders_that_were_exchanged_are_still_watched(shop: Path, name: str) -> None:
+    for each in ("new/inner", "old/inner"):
+        (shop / each).mkdir(parents=True)
+    with closing(Journal(Scope((str(shop),)))) as journal, journal.feed() as feed:
+        journal.watch_all()
+        here, exchange = -100, 2
+        assert not ctypes.CDLL(None).renameat2(here, bytes(shop / "new"), here, bytes(shop / "old"), exchange)
+        journal.take(feed)
+        (shop / name / "upload").touch()
+        assert str(shop / name / "upload") in journal.take(feed)[0]
 
 
 def test_files_that_were_only_copied_to_another_disk_are_no_work(source: Copy, shop: Path) -> None:
