@@ -27,7 +27,7 @@ has_new_password() {
 change_role() {
     program="${VIGIL_PYTHON%/*}/vigil-ask"
     [ -x "$program" ] || return 0
-    problem=$("$program" "$files.socket" "$1" $((${OCF_RESKEY_CRM_meta_timeout:-20000} * 4 / 5)))
+    problem=$("$program" "$files.socket" "$1" $((${OCF_RESKEY_CRM_meta_timeout:-20000} * 4 / 5)) "$files.verdict")
     case $? in
         0) read_verdict || return 0 ;;
         1) code=1 ;;

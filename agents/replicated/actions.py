@@ -7,10 +7,13 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
+import select
 import signal
 import socket
 import sys
+import termios
 import time
 from collections.abc import Collection, Mapping
 from contextlib import chdir, suppress
@@ -155,17 +158,28 @@ class Actions(Given):
         return found
 
     def _ask(self, action: str) -> None:
-        path = self.file("socket")
+        request = f"{action} {time.monotonic() + self.timeout_s * SHARE}"
         try:
-            with socket.socket(socket.AF_UNIX) as keeper, chdir(path.parent):
-                keeper.connect(path.name)
-                keeper.sendall(f"{action} {time.monotonic() + self.timeout_s * SHARE}".encode())
-                answer = keeper.recv(4096).decode(errors="replace")
+            while (answer := self._answer(request)) is None:
+                self.log("the keeper hangs, and is started again", "WARNING")
+                self._new_keeper()
         except OSError as error:
             raise AgentFailure(f"cannot {action}: the keeper does not run ({error.strerror})") from None
         if answer != "\n":
             raise AgentFailure(answer or f"the keeper has ended during the {action}")
         self.monitor()  # It raises a failure at once. The SDK would wait for it to pass.
+
+    def _answer(self, request: str) -> str | None:
+        """Return None if the keeper lets its verdict expire without reading the request. One that has read it works."""
+        path = self.file("socket")
+        with socket.socket(socket.AF_UNIX) as keeper:
+            with chdir(path.parent):
+                keeper.connect(path.name)
+            keeper.sendall(request.encode())
+            while not select.select([keeper], [], [], 1)[0]:
+                if not verdict.of_living(self.file("verdict")) and any(fcntl.ioctl(keeper, termios.TIOCOUTQ, bytes(4))):
+                    return None
+            return keeper.recv(4096).decode(errors="replace")
 
     def _report_rest(self, server: Runner) -> None:
         """Tell the others what this node knows, although it does not run the database."""

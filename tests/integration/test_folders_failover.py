@@ -65,6 +65,31 @@ def test_the_files_of_the_newer_spare_serve_whatever_the_constraints_prefer(reac
             assert loss and loss.former == "n1"
 
 
+def test_a_newer_spare_in_standby_is_awaited_although_a_log_is_open() -> None:
+    with site(3) as shop:
+        shop.until("n1", "crm configure show | grep standbys=n2,n3")
+        shop.sh("n1", "setsid -f sh -c 'while echo line; do sleep 1; done' > /srv/shop/log 2>&1")
+        cut(shop, "n2", f"ip saddr {shop.ip(1)} tcp sport 5470")
+        shop.sh("n1", "echo new > /srv/shop/upload")
+        shop.until("n3", "ls /srv/shop/upload")
+        shop.sh("n3", "crm -w node standby n3")
+        shop.ask("crash", node="n1")
+        shop.until("n2", "crm status | grep 'no copy may serve'")
+        assert not shop.places("shop")
+        shop.sh("n3", "crm node online n3")
+        shop.wait(lambda: shop.places("shop"), "shop does not run")
+        assert shop.sh(shop.place("shop"), "cat /srv/shop/upload").strip() == "new"
+
+
+def test_a_keeper_that_hangs_at_its_promotion_is_replaced() -> None:
+    with site(2) as shop:
+        shop.until("n1", "crm configure show | grep standbys=n2")
+        shop.sh("n2", "kill -STOP $(pgrep -f 'agents[.]folders[.]keeper')")
+        shop.ask("crash", node="n1")
+        shop.wait(lambda: shop.places("shop"), "shop does not run", 200)
+        assert "fail-count" not in shop.sh("n2", "cibadmin -Q")
+
+
 def test_a_busy_store_moves_as_planned_but_its_old_copy_does_not_serve() -> None:
     with site(2, "/usr/bin/python3 /srv/store.py") as shop:
         shop.sh("n1", "crm --force -w resource param shop-files set max_lag 10")

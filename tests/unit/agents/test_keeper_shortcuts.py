@@ -69,6 +69,23 @@ def test_a_role_has_changed_only_if_answer_and_verdict_say_so(python, product, a
     assert began <= float(deadline) - SHARE * TIMEOUT_S <= time.monotonic()
 
 
+@pytest.mark.parametrize("reads", [False, True])
+def test_an_expired_verdict_ends_the_wait_unless_the_keeper_has_begun(python, reads):
+    file = Path("Folders-db.verdict")
+    verdict.write(file, Verdict(0), TIMEOUT_S)
+    with socket.create_server("Folders-db.socket", family=socket.AF_UNIX) as keeper:
+        agent = begin(python, "Folders", "promote")
+        with keeper.accept()[0] as request:
+            assert request.recv(256, 0 if reads else socket.MSG_PEEK)
+            verdict.write(file, Verdict(0), -1)
+            if reads:
+                with pytest.raises(subprocess.TimeoutExpired):
+                    agent.wait(2)
+                verdict.write(file, Verdict(8), TIMEOUT_S)
+                request.sendall(b"\n")
+            assert (agent.communicate()[1], agent.returncode) == ("", 0 if reads else BY_PYTHON)
+
+
 @pytest.mark.parametrize(
     ("action", "found", "valid_s"),
     [
