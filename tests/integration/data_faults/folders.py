@@ -82,11 +82,9 @@ def set_up(lab: LabCluster) -> None:
     lab.wait_idle("n1")
     sh(lab, lab.place("db-ip"), f"echo > {LOGS}/session; sync -f {LOGS}")
     protect = f"crm protect app --folder {FOLDER} --folder {QUEUE} --folder {LOGS}"
-    sh(
-        lab,
-        "n1",
-        f"crm configure save {UNMIRRORED}; {protect}; crm resource renew-defaults app; crm configure save {SAVED}",
-    )
+    # The tests of upgrades run this with releases that lack the command.
+    renew = "if crm resource -h | grep -q renew-defaults; then crm resource renew-defaults app; fi"
+    sh(lab, "n1", f"crm configure save {UNMIRRORED}; {protect}; {renew}; crm configure save {SAVED}")
 
 
 SERVICE = Service(set_up, Files, "uploads", "$VIGIL_RUN_DIR/*/Folders-*.errors", patterns=plans.FOLDERS)
