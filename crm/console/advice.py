@@ -48,7 +48,7 @@ class Offer:
 class Advice:
     """A piece of advice without its commands, and the commands (`offers`).
 
-    `where`: where to type them; empty if the text ends with that.
+    `where`: where to type them; empty if the text says that.
     """
 
     text: str
@@ -67,6 +67,7 @@ def advice(text: str) -> Advice:
         return Advice(text.words, (offer_of(line),))
     # The answer depends on the machine, so no button or page can stand for the command.
     said = text.words.lower().endswith((f"on {text.node.lower()}", "there"))
+    said |= text.words.startswith(f"On {text.node},")
     return Advice(text.words, (Offer(line),), "" if said else f"on {text.node}")
 
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import ownership, updates, windows
+from crm.cib import acceptances, ownership, updates, windows
 from crm.cib.dates import parse_date
 from crm.editing.grammar import show
 from crm.policy.reasons.words import listed
@@ -152,6 +152,9 @@ def _of_object(found: show.Shown, old: show.Shown | None, new: show.Shown | None
             continue
         if kind == "instance_attributes" and found.keyword != "node":
             others.append(setting)
+        elif setting.startswith(acceptances.PREFIX):
+            finding = setting.removeprefix(acceptances.PREFIX)
+            yield Deed(f"{'accepted' if value else 'no longer accepts'} the finding {finding}", about)
         elif setting == "target-role":
             yield Deed(f"{_ROLES.get((value or '').lower(), 'started')} {name}", about)
         elif phrases := _SWITCHES.get(setting):

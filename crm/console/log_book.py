@@ -74,7 +74,9 @@ def is_only_a_record(story: Story, changes: Changes) -> bool:
     """Return whether an agent has updated its record, and nothing has come of it."""
     change = change_of(story.change, changes)
     is_calm = story.level == words.INFO and not any(each.is_decision for each in story.steps)
-    return change is not None and change.is_record and is_calm
+    # A node keeps only the last of several versions with records, so the others are known by their author.
+    by_agent = story.change is not None and str(story.change.get("by")).startswith("ocf:")
+    return (change.is_record if change else by_agent) and is_calm
 
 
 def worded(story: Story, changes: Changes) -> tuple[Story, Change | None]:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from agents.conditions.check import Topic
+from crm.health.codes import Code
 from crm.health.row import Health, Impact, Level
 from crm.policy.reasons.words import listed
 from crm.rehearsal.outcome import Effect
@@ -52,12 +53,19 @@ class Service:
     status: ClusterStatus
     whole: ResourceStatus
     needs: tuple[ResourceStatus, ...] = ()
+    is_checked: bool = True
+    """Whether the cluster makes its rounds of checks."""
+    barring: tuple[str, ...] = ()
+    """What keeps a spare from starting it, and has no finding because of `accepted-conditions`."""
 
     @property
     def places(self) -> list[str]:
-        """The nodes on which it serves. A standby serves nobody."""
-        serving = (each for each in leaves(self.whole) if each.state not in (State.STOPPED, State.UNPROMOTED))
-        return list(dict.fromkeys(node for each in serving for node in each.nodes))
+        return places_of([self.whole])
+
+    @property
+    def is_hidden(self) -> bool:
+        """Whether the user may read only a part of the status, which would give wrong answers."""
+        return any(each.code is Code.RESTRICTED for each in self.status.verdict.findings)
 
     @property
     def checks(self) -> list[Checked]:
@@ -72,45 +80,72 @@ class Service:
         def concerns(each: Finding) -> bool:
             if each.subject in own or each.item in own:
                 return True
-            return each.subject not in of_services and each.is_fault and each.impact is not Impact.OTHER
+            return each.subject not in of_services and _counts(each) and each.impact is not Impact.OTHER
 
         return list({each.cause: each for each in self.status.verdict.findings if concerns(each)}.values())
 
-    def problems(self, impact: Impact) -> tuple[str, ...]:
-        found = (each for each in self.findings if each.impact is impact and each.severity is not Level.NOTICE)
-        return tuple(each.cause for each in found)[:MAX_REASONS]
+    def problems(self, impact: Impact, text: str) -> Answer | None:
+        """Return an answer with the findings of one impact. An accepted one is no smaller, but has no colour."""
+        if not (found := [each for each in self.findings if each.impact is impact and _counts(each)]):
+            return None
+        how = Health.OFF if all(each.severity is Level.NOTICE for each in found) else Health.WARNING
+        return Answer(how, text, tuple(each.cause for each in found[:MAX_REASONS]))
+
+
+def _counts(finding: Finding) -> bool:
+    return finding.is_fault or finding.code is Code.FENCING_DISABLED
+
+
+def places_of(reads: Sequence[ResourceStatus]) -> list[str]:
+    """Return the nodes on which resources serve. A standby serves nobody."""
+    parts = (leaf for each in reads for leaf in leaves(each))
+    serving = (each for each in parts if each.state not in (State.STOPPED, State.UNPROMOTED))
+    return list(dict.fromkeys(node for each in serving for node in each.nodes))
 
 
 def names_in(reads: Sequence[ResourceStatus]) -> set[str]:
     return {each.id.partition(":")[0] for each in everything(reads)}
 
 
-def clients(service: Service) -> Answer:
-    how, problems = health(service.whole), service.problems(Impact.CLIENTS)
+def answers(service: Service, deaths: Sequence[Result] | None) -> tuple[Answer, Answer, Answer]:
+    """`deaths`: the rehearsed death of each node on which it depends; None without a rehearsal."""
+    if service.is_hidden:
+        hidden = Answer(Health.UNKNOWN, "Not known", ("You may read only a part of the cluster's status.",))
+        return hidden, hidden, hidden
+    return _clients(service), _failover(service, deaths), _loss(service)
+
+
+def _clients(service: Service) -> Answer:
+    how, problems = health(service.whole), service.problems(Impact.CLIENTS, "Perhaps not")
     if how in _NOT_SERVING:
-        return Answer(how, _NOT_SERVING[how], problems)
+        return Answer(how, _NOT_SERVING[how], problems.reasons if problems else ())
     if problems:
-        return Answer(Health.WARNING, "Perhaps not", problems)
+        return problems
+    if any("maintenance" in each.flags for each in everything([service.whole])):
+        return Answer(Health.UNKNOWN, "Not known", ("The cluster does not watch it during its maintenance.",))
     runs = f"It runs on {listed(service.places)}"
     asked = [each for each in service.checks if each.kind == Topic.CLIENT and each.state == "met"]
     if not asked:
-        return Answer(Health.OFF, runs, ("No other node has had an answer from an address of it.",))
+        return Answer(Health.OFF, runs, ("No other node has a current answer from an address of it.",))
     answers = (f"{each.node} gets an answer from {listed(each.answered)}." for each in asked[:MAX_REASONS])
     return Answer(Health.GOOD, "Yes", (f"{runs}.", *answers))
 
 
-def failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
-    """`deaths`: the rehearsed death of each node on which it serves; None without a rehearsal."""
+def _failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
     if health(service.whole) in _NOT_SERVING:
         return Answer(Health.OFF, "It does not serve now")
-    problems = service.problems(Impact.FAILOVER)
+    problems = service.problems(Impact.FAILOVER, "Not for certain")
     tops = {each.id for each in essentials(service.whole)}
     if fatal := next((each for each in deaths or () if tops.intersection(each.down())), None):
         head = f"If {fatal.faults[0].what} dies, it stays down."
-        return Answer(Health.WARNING, "No", (head, *(problems or _why_down(fatal, tops))))
+        return Answer(Health.WARNING, "No", (head, *(problems.reasons if problems else _why_down(fatal, tops))))
     behind = (each for each in service.status.standbys if each.resource in tops and each.endangers)
-    if doubts := problems or tuple(f"{each.node} {each.text}." for each in behind):
-        return Answer(Health.WARNING, "Not for certain", doubts)
+    if problems and problems.health is Health.WARNING:
+        return problems
+    if doubts := (*service.barring, *(f"{each.node} {each.text}." for each in behind)):
+        return Answer(Health.WARNING, "Not for certain", doubts[:MAX_REASONS])
+    if problems:
+        return problems
     if unknown := _unknown(service, deaths):
         return Answer(Health.UNKNOWN, "Not known", (unknown,))
     survives = f"It survives the death of {' or '.join(service.places)} in a rehearsal. Only a drill proves more."
@@ -119,27 +154,29 @@ def failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
 
 def _why_down(result: Result, tops: Collection[str]) -> list[str]:
     down = (each for name, each in result.affected.items() if name in tops and each.effect is Effect.DOWN)
-    return [f"{part}: {result.reasons[part]}" for each in down for part in each.parts if part in result.reasons]
+    reasons = {part: result.reasons[part] for each in down for part in each.parts if part in result.reasons}
+    # The rest of such a sentence leads to a list, which `crm why` prints.
+    return [f"{part}: {text.partition('; without')[0].rstrip(':.')}." for part, text in reasons.items()]
 
 
 def _unknown(service: Service, deaths: Sequence[Result] | None) -> str:
     if not deaths:
         return "This page has not rehearsed it. “What if?” does."
+    if not service.is_checked:
+        return "The checks of the spares are switched off (spare-check-interval=0)."
     if unchecked := list(dict.fromkeys(each.node for each in service.checks if not each.has_result)):
         return f"The checks on {listed(unchecked)} have no current result."
     doubtful = (each for each in deaths if each.uncertain or each.restless)
     return next((" ".join(each.depends_on) or "The cluster would not come to rest." for each in doubtful), "")
 
 
-def loss(service: Service) -> Answer:
+def _loss(service: Service) -> Answer:
     tops = (piece for each in (service.whole, *service.needs) for piece in pieces(each))
     copied = [top for top in tops if any(leaf.state is State.PROMOTED for leaf in leaves(top))]
     states = [_best_standby(service.status, each) for each in copied]
     reasons = tuple(text for _, text in states)
-    # An accepted risk is no smaller, so it counts here.
-    if risks := [each for each in service.findings if each.impact is Impact.DATA and each.is_fault]:
-        how = Health.OFF if all(each.accepted for each in risks) else Health.WARNING
-        return Answer(how, "Its data are at risk", tuple(each.cause for each in risks[:MAX_REASONS]))
+    if risks := service.problems(Impact.DATA, "Its data are at risk"):
+        return risks
     if health(service.whole) in _NOT_SERVING:
         return Answer(Health.OFF, "It does not serve now")
     if not states:

@@ -83,6 +83,7 @@ def test_the_page_names_the_cause_of_a_broken_spare_and_a_drill_proves_the_repai
         look(page, "service-journal")
         page.goto("/history")
         assert "root added" in (told := page.locator("main").inner_text()) and "the record" not in told
+        assert "(crm_config)" not in told
         look(page, "service-history")
 
 
@@ -98,6 +99,17 @@ def test_a_finding_is_accepted_on_the_page(site):
         expect(page.locator("#findings")).to_contain_text("Accepted")
         expect(page.locator("#state.good")).to_be_visible()
         on(site, "n2", "rm /etc/nginx/conf.d/y.conf")
+
+
+def test_an_accepted_condition_and_a_maintenance_promise_nothing(site):
+    on(site, "n1", "crm resource meta nginx set accepted-conditions 'test-failed nodes-differ'")
+    on(site, "n2", "echo 'bogus on;' > /etc/nginx/conf.d/z.conf")
+    with site.visit() as page:
+        page.goto("/resource/nginx")
+        expect(page.locator("#failover")).to_contain_text(re.compile(r"Not for certain.*n2 cannot take over", re.S))
+        on(site, "n1", "crm maintenance on nginx")
+        expect(page.locator("#clients")).to_contain_text("Not known")
+    on(site, "n2", "rm /etc/nginx/conf.d/z.conf; crm --wait maintenance off nginx")
 
 
 def test_a_deleted_file_is_restored_from_the_page(site):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
 from agents import secrecy
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus
     from crm.verbs.target import Target
 
+_UNFENCED: Final = "none"
+
 
 class NodePage:
     """Page about one node, at `/node/NAME`."""
@@ -59,12 +61,13 @@ class NodePage:
             buttons.append(Button("Replace the machine …", "", address=f"{self.address}/old"))
         own = (each for each in status.verdict.findings if node.name in (each.node, each.subject))
         findings, look = list({each.cause: each for each in own}.values()), grid.node_look(node)
-        if look == "good" and any(each.severity is not Level.NOTICE for each in findings):
+        fencing = _fencing(status, cib, node)
+        if look == "good" and (fencing == [_UNFENCED] or any(each.severity is not Level.NOTICE for each in findings)):
             look = "warning"
         found = {
             "state": view.state(node, look, buttons),
             "findings": self._html.parts("service.parts.html").findings(findings, may),
-            "machine": view.machine(_machine(target, node), _addresses(cib, here), _fencing(status, cib, node)),
+            "machine": view.machine(_machine(target, node), _addresses(cib, here), fencing),
             "holds": daily.holds(holds.in_effect(snapshot, target, [node.name]), may),
             "maintenance": daily.maintenance(node.name, may),
             "running": view.running(here),
@@ -120,4 +123,4 @@ def _fencing(status: ClusterStatus, cib: _Element, node: NodeStatus) -> list[str
     ways = fence_reach.ways(cib, status.now, present, fence_reach.NO_SURVEY.about(state_in(cib)))
     if (found := ways.get(node.name)) is None:
         return [] if ways else ["none: fencing is off"]
-    return [*found.ways, *(f"{each}, if it knows this node" for each in found.asked), *found.obstacles] or ["none"]
+    return [*found.ways, *(f"{each}, if it knows this node" for each in found.asked), *found.obstacles] or [_UNFENCED]

@@ -224,6 +224,8 @@ def said(
     for key in sorted(found, reverse=True):
         record, text = found[key], plain_events.sentence(found[key])
         if changes and (change := log_book.change_of(record, changes)) and change.deeds:
+            if change.is_record:
+                continue
             text = change.text
         if record["event"] == "agent_said" and any(
             str(line) in other for line in record["lines"][-1:] for other in told

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from copy import deepcopy
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from agents import secrecy
@@ -17,10 +18,13 @@ from crm.console.pages.what_if import MAX_RESOURCES
 from crm.console.questions import Service
 from crm.health.row import Health
 from crm.policy import needs
+from crm.policy.related import related
 from crm.protect.service import services as configured
 from crm.rehearsal.question import of_cluster
 from crm.rehearsal.run import Rehearser, Result
+from crm.verbs.resources import state_in
 from crm.verbs.status.services import health, pieces, services
+from crm.verbs.unmet import Results
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -48,7 +52,14 @@ def find(status: ClusterStatus, cib: _Element, name: str) -> Service | None:
         return None
     needed = {each.needed for each in needs.with_indirect(needs.of(cib), name)}
     others = (each for each in known.values() if each.id != name and needed & questions.names_in([each]))
-    return Service(status, known[name], tuple(others))
+    return Service(status, known[name], tuple(others), Reader.agreed(cib).option("spare-check-interval").ms != 0)
+
+
+def relied_on(service: Service, cib: _Element) -> list[str]:
+    """Return the nodes whose death can end a service: its own, and those of what constraints tie to it."""
+    numbers = related(cib, ("rsc_order", "rsc_colocation"))
+    tied = [each for each in service.status.resources if numbers.get(each.id) == numbers.get(service.whole.id)]
+    return questions.places_of([service.whole, *tied])
 
 
 def parts(
@@ -56,12 +67,9 @@ def parts(
 ) -> tuple[Health, Parts]:
     """Return the health for the headline, and the parts. A service that only runs gets no green tick."""
     view, whole, status = html.parts("service.parts.html"), service.whole, service.status
-    answers = (
-        questions.clients(service),
-        questions.failover(service, _deaths(target, cib, service.places)),
-        questions.loss(service),
-    )
-    how = health(whole)
+    service = replace(service, barring=tuple(_barring(target, cib, service)))
+    answers = questions.answers(service, _deaths(target, cib, relied_on(service, cib)))
+    how = Health.UNKNOWN if service.is_hidden else health(whole)
     verdicts = {each.health for each in answers}
     if how is Health.GOOD and (Health.WARNING in verdicts or any(each.health is not how for each in service.findings)):
         how = Health.WARNING
@@ -77,6 +85,14 @@ def parts(
         "journal": view.journal(whole.id, journal.read(target, whole.id, node, JOURNAL_LINES), status.nodes),
         "inner": view.inner([(each, grid.describe(each)) for each in inner if each.id != whole.id]),
     }
+
+
+def _barring(target: Target, cib: _Element, service: Service) -> Iterator[str]:
+    if any(each.state == "unmet" for each in service.checks):
+        own = questions.names_in([service.whole])
+        for each in Results(state_in(cib), target.call("status")).with_accepted():
+            if each.is_accepted and each.bars_takeover and each.check.subject in own:
+                yield f"Accepted as a condition: {each.check.node} cannot take over, because {each.obstacle.cause}."
 
 
 def _deaths(target: Target, cib: _Element, nodes: list[str]) -> list[Result] | None:

@@ -33,7 +33,7 @@ async def drill(console: Console, request: web.Request, visitor: Visitor) -> web
 
     def make(target: Target) -> Work:
         made = plan.plan(target, name, nodes)
-        untried = tuple(f"{each.node} cannot be tried: {each.reason}" for each in made.untried)
+        untried = tuple(f"The drill cannot try {each.node}: {each.reason}" for each in made.untried)
         if not made.spares:
             raise ApiError(errors.CONFLICT, " ".join(untried))
 

@@ -39,7 +39,8 @@ def test_a_certificate_is_kept_until_names_or_key_change_or_it_is_old() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "command"), [("To see which one, type on n1", "crm why web"), ("stop it on n1", "kill 4")]
+    ("text", "command"),
+    [("To see which one, type on n1", "crm why web"), ("stop it on n1", "kill 4"), ("On n1, to see why", "nginx -t")],
 )
 def test_a_command_for_one_machine_stays_a_command(text: str, command: str) -> None:
     found = advice(Step(text, command, node="n1"))

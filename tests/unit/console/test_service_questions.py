@@ -49,8 +49,10 @@ def answers(more="", findings=(), rehearsed=True, **fields):
     list(forecast.rounds(cib, now, masked=False, hopeful=False))
     shop = page.find(replace(read(cib, None, now), verdict=Verdict.of(findings), **fields), cib, "shop")
     results = rehearse(of_file(deepcopy(cib))).results if rehearsed else ()
-    deaths = [each for each in results if str(each.faults[0]) == "node n1 dies"]
-    return questions.clients(shop), questions.failover(shop, deaths), questions.loss(shop)
+    deaths = [
+        each for each in results if each.faults[0].kind == "node" and each.faults[0].what in page.relied_on(shop, cib)
+    ]
+    return questions.answers(shop, deaths)
 
 
 def warning(code, subject):
@@ -73,6 +75,9 @@ def test_clients_count_as_served_only_after_an_answer():
         ({"findings": [warning(Code.DRILL_FAILED, "shop")]}, "Not for certain"),
         ({"findings": [warning(Code.FENCE_DEVICE_FAILED, "power")]}, "Not for certain"),
         ({"checks": (Checked("n2", "unit", "app", 0, "pending"),)}, "Not known"),
+        ({"findings": [warning(Code.SPARE_UNABLE, "app").accept("by root", "")]}, "Not for certain"),
+        ({"more": "location far mail rule -inf: #uname ne n3\norder first Mandatory: mail shop"}, "No"),
+        ({"more": "property spare-check-interval=0"}, "Not known"),
         ({"rehearsed": False}, "Not known"),
         ({"more": "rsc_defaults target-role=Stopped"}, "It does not serve now"),
     ],
@@ -99,3 +104,14 @@ def test_an_accepted_risk_still_counts_as_a_loss():
     store = warning(Code.STORE_IN_MIRROR, "shop").accept("by root", "")
     assert answers(rehearsed=False)[2].reasons == ("The cluster copies none of its data.",)
     assert answers(findings=[store], rehearsed=False)[2].text == "Its data are at risk"
+
+
+def test_what_a_person_has_chosen_still_shows_in_the_answers():
+    silent = warning(Code.SERVICE_UNREACHABLE, "ip").accept("by root", "")
+    assert answers(findings=[silent], rehearsed=False)[0].text == "Perhaps not"
+    unfenced = Finding(Code.FENCING_DISABLED, Level.NOTICE, "", "Fencing is off.")
+    assert answers(findings=[unfenced], rehearsed=False)[2].reasons == ("Fencing is off.",)
+
+
+def test_a_part_of_the_status_gives_no_answer():
+    assert {each.text for each in answers(findings=[warning(Code.RESTRICTED, "")], rehearsed=False)} == {"Not known"}
