@@ -32,7 +32,6 @@ class _Input:
     epoch_s: int
     series: str
     number: int
-    limit: int
 
 
 class InputSeries:
@@ -56,7 +55,7 @@ class InputSeries:
         if limit == 0 or (self._waiting and self._waiting_bytes + len(document) > most):
             return None
         number = self._number(series, limit)
-        self._waiting.append(_Input(document, epoch_s, series, number, limit))
+        self._waiting.append(_Input(document, epoch_s, series, number))
         self._waiting_bytes += len(document)
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._write())
@@ -98,8 +97,4 @@ class InputSeries:
         dated = each.document.replace(b"<cib ", f'<cib execution-date="{each.epoch_s}" '.encode(), 1)
         path.write_bytes(bz2.compress(dated, 1))
         self._mark(each.series).write_text(str(each.number))
-        if each.number == 0 < each.limit:  # The limit may have been higher before.
-            for old in self._folder.glob(f"pe-{each.series}-*.bz2"):
-                if (number := old.stem.rpartition("-")[2]).isdecimal() and int(number) >= each.limit:
-                    old.unlink(missing_ok=True)
         return path

@@ -70,12 +70,11 @@ def test_each_series_of_inputs_begins_again_after_its_last_number(tmp_path: Path
             for name, limit in (("input", 2), ("warn", 3), ("error", -1)):
                 assert series.offer(CIB, 1, name, limit) is not None
         assert series.offer(CIB, 1, "warn", 0) is None
-        assert series.offer(CIB, 1, "warn", 2) == "pe-warn-0.bz2"
         await series.settled()
 
     asyncio.run(write())
     counts = {name: len(list(tmp_path.glob(f"pe-{name}-*.bz2"))) for name in ("input", "warn", "error")}
-    assert counts == {"input": 2, "warn": 2, "error": 5}
+    assert counts == {"input": 2, "warn": 3, "error": 5}
 
 
 def test_inputs_of_a_burst_are_kept_up_to_a_limit_and_ordinary_ones_are_dropped_first(
