@@ -56,6 +56,8 @@ BAN_S: Final = 20.0
 
 The resource stays stopped this long if the command's node dies. Half of it must suffice for a renewal on a busy node.
 """
+ECHO_S: Final = 5
+"""Further termination signals within this time belong to the first one."""
 _ENDS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _BANNED: Final = ("clone", "master", "bundle")
 """Kinds of resources that can be restarted on one of their nodes."""
@@ -490,11 +492,16 @@ class _Stop:
 def ended_as_interrupted() -> Iterator[None]:
     """Treat termination signals like Ctrl-C, so that an interrupted restart does not leave the resource stopped.
 
-    `timeout` and closed terminals send such signals.
+    `timeout` and closed terminals send such signals. They and systemd signal each process of the command, so one
+    request can arrive twice. It must not count as a second interruption.
     """
+    echo_until = 0.0
 
     def interrupt(number: int, frame: object) -> None:
-        raise KeyboardInterrupt
+        nonlocal echo_until
+        if time.monotonic() >= echo_until:
+            echo_until = time.monotonic() + ECHO_S
+            raise KeyboardInterrupt
 
     if threading.current_thread() is not threading.main_thread():
         yield

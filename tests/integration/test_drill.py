@@ -86,7 +86,7 @@ def test_an_interrupted_drill_leaves_no_constraint(shop, signal, place):
     shop.sh("n1", f"systemctl kill --signal {signal} drill")
     shop.wait(lambda: "-drill" not in shop.sh("n1", "crm configure show"), "a constraint stays", LIMIT_S)
     shop.wait_idle("n1")
-    assert shop.place("nginx-check") == place
+    assert shop.place("nginx-check") == place, shop.sh("n1", "journalctl -u drill -o cat -n 40")
     if place != "n1":
         shop.sh("n1", "crm resource switchover nginx n1")
     shop.await_problems()
