@@ -94,7 +94,8 @@ def test_the_shop_outlives_a_switchover_and_a_stop_of_its_database(site):
     assert "shop needs db-copies, which does not work now" in sh(lab, "n1", "crm why shop")
     sh(lab, "n1", "crm resource start db")
     lab.wait(lambda: "fail-count" not in sh(lab, "n1", "cibadmin -Q"), "the failure is not cleared", LIMIT_S)
-    assert (page(lab, "health"), page(lab, "process")) == ("ok", before)
+    lab.wait(lambda: page(lab, "health") == "ok", "the shop does not answer", LIMIT_S)
+    assert page(lab, "process") == before
     assert not [each for each in messages[told:] if each.names("shop")]
 
 

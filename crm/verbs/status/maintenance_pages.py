@@ -10,6 +10,7 @@ from crm.commands.resources import SetMeta
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Level
+from crm.policy import needs
 from crm.policy.model import ClusterState, Primitive
 from crm.verbs.status.remedy import Remedy, Step
 
@@ -22,15 +23,19 @@ def read(state: ClusterState) -> Iterator[Finding]:
             value = node.attributes.get(PAGE_ATTRIBUTE.format(check.config_id), "")
             # Nothing removes the attribute while no monitor runs.
             if _is_time(value) and not (check.failed or check.maintenance):
-                yield _finding(check, node.name, int(value))
+                yield _finding(check, node.name, int(value), needs.lacking(state).get(check.outermost.id, ()))
 
 
 def _is_time(value: str) -> bool:
     return value.isascii() and value.isdecimal() and len(value) <= 10
 
 
-def _finding(check: Primitive, node: str, until_s: int) -> Finding:
+def _finding(check: Primitive, node: str, until_s: int, missed: Sequence[str]) -> Finding:
     name, until = check.outermost.id, time.strftime("%H:%M:%S", time.localtime(until_s))
+    if missed:  # Many applications answer so without their database. The cluster restarts none for that.
+        text = f"{name} answers its check on {node} with 503, and it needs {missed[0]}, which does not work now."
+        step = Step("See", f"crm why {missed[0]}")
+        return Finding(Code.MAINTENANCE_PAGE, Level.WARNING, name, text, step, node=node, item=check.config_id)
     text = (
         f"{name} answers its check on {node} with 503, as a maintenance page does. "
         f"If it still does at {until}, the cluster restarts it."

@@ -1,5 +1,6 @@
 """`crm drill` on a document, whose cluster is the policy engine."""
 
+import signal
 import time
 from dataclasses import asdict
 
@@ -15,11 +16,11 @@ from crm.policy import inject
 from crm.policy.forecast import rounds
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
-from crm.verbs import attributes, failures, moves
+from crm.verbs import attributes, failures, lifecycle, moves
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.problems import VerbError
 from crm.verbs.resources import state_of
-from crm.verbs.status import served
+from crm.verbs.status import maintenance_pages, served
 from crm.verbs.status.read import read
 
 IP = "192.0.2.9"
@@ -276,6 +277,19 @@ def test_a_maintenance_page_is_a_finding_and_prevents_a_drill():
         plan.plan(cluster, "shop")
 
 
+@pytest.mark.parametrize(("role", "words"), [("Started", "the cluster restarts it"), ("Stopped", "it needs db,")])
+def test_a_503_names_a_need_that_is_down(role, words):
+    cluster = Cluster(
+        "primitive db systemd:db meta target-role=Started\n"
+        f"{SHOP.rstrip()} meta await-needs=true\norder db-first Mandatory: db shop symmetrical=false"
+    )
+    cluster.load().find(".//nvpair[@name='target-role']").set("value", role)
+    cluster.settle()
+    attributes.put(cluster, attributes.transient(cluster.place, "web-unavailable-until"), "1800000000")
+    (finding,) = maintenance_pages.read(state_of(cluster))
+    assert words in finding.cause
+
+
 def test_the_status_says_when_each_spare_has_served():
     history = {"first_ms": 1000, "deleted_ms": 0, "unnamed_ms": 0, "last_ms": {"n1": 9_000_000, "n2": 5_000_000}}
     cluster, about = Cluster(), {"served": {"vip": history, "web": history}, "quorum": {"quorate": True}}
@@ -292,3 +306,14 @@ def test_the_status_says_when_each_spare_has_served():
 @pytest.mark.parametrize("value", ["", "x", "² a", "9" * 30, "-1 a"])
 def test_a_note_that_somebody_has_changed_is_none(value):
     assert drills.Failure.parse(value) is None
+
+
+def test_a_termination_that_arrives_twice_is_one_interruption():
+    interruptions = 0
+    with lifecycle.ended_as_interrupted():
+        for number in (signal.SIGTERM, signal.SIGTERM, signal.SIGHUP):
+            try:
+                signal.raise_signal(number)
+            except KeyboardInterrupt:
+                interruptions += 1
+    assert interruptions == 1
