@@ -142,16 +142,8 @@ class Instance:
         writers = {each.server for each in seen.state if each.server == life.server_id}
         if life.sealed is not None and seen.applied > life.sealed:
             writers |= {each.server for each in seen.position}
-        # A replicated transaction is in both positions, but reaches the binary log a moment earlier.
-        if folder.needs_relay_log() and not (seen.applies or seen.replicators):
-            logged, replicated = (gtids.parse(seen.values[name]) for name in ("gtid_binlog_pos", "gtid_slave_pos"))
-            writers |= {each.server for each in logged if each not in replicated}
-        elif folder.needs_relay_log():  # A client can choose any server_id, as the output of mariadb-binlog does.
-            logged = tuple(
-                each for each in gtids.parse(seen.values["gtid_binlog_pos"]) if each.server not in life.terms
-            )
-            if doubted := seen.unreplicated(logged):
-                writers |= {each.server for each in self._server.look().unreplicated(doubted)}
+        if folder.needs_relay_log():
+            writers |= {each.server for each in self._unreplicated(seen)}
         if writers.difference(life.terms):
             folder.note_past(folder.notes.past._replace(outside=True))
         self.standby.see(seen)
@@ -159,6 +151,16 @@ class Instance:
             if filters := settings.log_filters(self._server.session.query("SHOW MASTER STATUS")):
                 raise AgentFailure(f"MariaDB runs with {settings.text_of(filters)}, which prevents a complete copy")
             self._logs_all = True
+
+    def _unreplicated(self, seen: Seen) -> gtids.Gtids:
+        """Return the last logged transactions that clients of this standby have written."""
+        logged, replicated = (gtids.parse(seen.values[name]) for name in ("gtid_binlog_pos", "gtid_slave_pos"))
+        # A replicated transaction is in both positions, but reaches the binary log a moment earlier.
+        if not (seen.applies or seen.replicators):
+            return tuple(each for each in logged if each not in replicated)
+        # A client can choose any server_id, as the output of mariadb-binlog does.
+        doubted = seen.unreplicated(tuple(each for each in logged if each.server not in self._folder.life.terms))
+        return self._server.look().unreplicated(doubted) if doubted else ()
 
     def judge(self, known: Knowledge, lead: Pulse, *, unwanted: bool) -> None:
         """Describe the copy for the rules. `lead`: of the primary that serves. `unwanted`: by the operator."""

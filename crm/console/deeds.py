@@ -150,22 +150,29 @@ def _of_object(found: show.Shown, old: show.Shown | None, new: show.Shown | None
         (kind, _, setting), value = key, now.get(key)
         if was.get(key) == value or setting == updates.NAME:
             continue
-        if kind == "instance_attributes" and found.keyword != "node":
-            others.append(setting)
-        elif setting.startswith(acceptances.PREFIX):
-            finding = setting.removeprefix(acceptances.PREFIX)
-            yield Deed(f"{'accepted' if value else 'no longer accepts'} the finding {finding}", about)
-        elif setting == "target-role":
-            yield Deed(f"{_ROLES.get((value or '').lower(), 'started')} {name}", about)
-        elif phrases := _SWITCHES.get(setting):
-            on = setting == "is-managed" if value is None else truthy(value)
-            yield Deed(phrases[on].format(name), about, f"maintenance {name}" if on and phrases is _MAINTENANCE else "")
+        is_parameter = kind == "instance_attributes" and found.keyword != "node"
+        if not is_parameter and (deed := _of_setting(found, setting, value)):
+            yield deed
         else:
             others.append(setting)
     if others:
         yield Deed(f"changed {listed(list(dict.fromkeys(others)), MAX_NAMED)} of {name}", about)
     if old and new and not windows.is_window(found.element) and _rest(old.element) != _rest(new.element):
         yield Deed(f"changed {name}", about | _about(old))
+
+
+def _of_setting(found: show.Shown, setting: str, value: str | None) -> Deed | None:
+    """Return the deed for a setting that has words of its own."""
+    name, about = _name(found), _about(found)
+    if setting.startswith(acceptances.PREFIX):
+        finding = setting.removeprefix(acceptances.PREFIX)
+        return Deed(f"{'accepted' if value else 'no longer accepts'} the finding {finding}", about)
+    if setting == "target-role":
+        return Deed(f"{_ROLES.get((value or '').lower(), 'started')} {name}", about)
+    if phrases := _SWITCHES.get(setting):
+        on = setting == "is-managed" if value is None else truthy(value)
+        return Deed(phrases[on].format(name), about, f"maintenance {name}" if on and phrases is _MAINTENANCE else "")
+    return None
 
 
 def _sets(element: etree._Element) -> list[etree._Element]:
