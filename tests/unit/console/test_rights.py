@@ -35,6 +35,7 @@ acl_target ann some
 """
 OVERVIEW = {"quorum": {"quorate": True}, "node": "n1", "dc": "n1"}
 HTML = Html()
+ACCEPT_BOTH = "Accept this finding, Accept this finding"
 
 
 class AsAnn(DocumentTarget):
@@ -54,7 +55,7 @@ class AsAnn(DocumentTarget):
         ("ref:web", "Restart, Stop, Pause automatic start and stop, Edit, Plan the maintenance, Change parameters, Delete web …"),
         ("xpath://constraints", "Restart, Prefer a node, Run with …, Run after …, Show the plan, Plan the ban"),
         ("xpath://nodes", "Move everything off it, Pause automatic starts and stops, Plan the maintenance, Change attributes"),
-        ("xpath://crm_config", "Switch fencing on, Plan the maintenance" + ", Accept this finding" * 4),
+        ("xpath://crm_config", f"Switch fencing on, Plan the maintenance, {ACCEPT_BOTH}, Switch fencing on, {ACCEPT_BOTH}"),
     ],
 )  # fmt: skip
 def test_a_role_gets_its_own_buttons(permission: str, buttons: str) -> None:
