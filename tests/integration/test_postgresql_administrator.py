@@ -97,7 +97,8 @@ def test_a_primary_that_served_by_hand_and_returns_late_is_not_rewound(pair):
     n1, n2 = pair
     n1.crash()
     n1.by_hand(SECRET)
-    n1.shell("touch data/standby.signal; pg_ctl -l log start; pg_ctl stop")
+    # With an open port, n2 could fetch the row in that moment.
+    n1.shell("""touch data/standby.signal; pg_ctl -l log -o "-h ''" start; pg_ctl stop""")
     n2.promote()
     n1.start()
     pair.whole()

@@ -94,8 +94,8 @@ MIGRATIONS = {"migrating": "db_migrate_to_0", "arriving": "db_migrate_from_0"}
 """States with a live migration, and the operation that is under way."""
 
 
-def settle(cib: etree._Element) -> None:
-    assert list(forecast.rounds(cib, int(time.time())))[-1].at_rest
+def settle(cib: etree._Element, later_s: int = 0) -> None:
+    assert list(forecast.rounds(cib, int(time.time()) + later_s))[-1].at_rest
 
 
 @cache
@@ -147,7 +147,8 @@ class Site(Node):
         self._server.method("secret.get", secret)
         for name, handler in {"resource.cleanup": record, "node.fence": record, "messaging.query": quorum}.items():
             self._server.method(name, handler)
-        self.on_wait = settle
+        # The history has whole seconds. A migration ends differently if the next operations fall into its second.
+        self.on_wait = lambda cib: settle(cib, later_s=1)
         self.certificate = self.user("alice")
         self._users = deepcopy(self.document.find("configuration/crm_config"))
 
