@@ -25,6 +25,7 @@ from agents.conditions.notes import Notes
 from agents.conditions.obstacle import Obstacle, Unmet
 from agents.conditions.settings import Settings, digest_of
 from agents.secrecy import covered
+from agents.syscalls import memory_file
 
 LIMIT_S: Final = 30
 REPEAT_S: Final = 3600
@@ -58,7 +59,7 @@ class Test:
         account = pwd.getpwuid(int(self.user)) if self.user.isdecimal() else pwd.getpwnam(self.user or "root")
         changes = os.geteuid() == 0 and account.pw_uid != 0
         with (
-            os.fdopen(os.memfd_create("test"), "w+b") as output,  # The disks may be full.
+            os.fdopen(memory_file("test"), "w+b") as output,  # The disks may be full.
             subprocess.Popen(
                 self.words,
                 stdin=subprocess.DEVNULL,
