@@ -27,7 +27,7 @@ from rig import NODES, Rig, until
 
 MARKS = [
     pytest.mark.needs("root", "namespaces", "emulator", "mmdebstrap", "qemu-img", "ssh", "/dev/net/tun", "commit:HEAD"),
-    pytest.mark.timeout(3600),
+    pytest.mark.timeout(3600),  # The first of several counts, so a longer limit has to stand before these marks.
 ]
 KEPT = os.environ.get("VIGIL_RIG_HOME")
 BOOT_S = 180

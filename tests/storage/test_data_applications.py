@@ -10,7 +10,7 @@ from applications.driver import Driver
 from applications.table import APPLICATIONS, RIGS
 from rig_stages import MARKS, user_mode_files
 
-pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.timeout(7200), pytest.mark.needs("micromamba", "git")]
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(7200), *MARKS, pytest.mark.needs("micromamba", "git")]
 CHOSEN = [
     ",".join(names)
     for group in os.environ.get("VIGIL_APPLICATIONS", "").split() or RIGS

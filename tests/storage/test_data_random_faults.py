@@ -17,7 +17,7 @@ from rig_faults import assert_clean, bring_back, cut_power, other
 from rig_stages import MARKS, joined, settle
 from volume_service import SMALL, await_copy, move, service
 
-pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.timeout(4 * 3600)]
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(4 * 3600), *MARKS]
 
 
 def primary_dies(rig: Rig, client: Client, home: str) -> None:

@@ -21,7 +21,7 @@ from volume_service import (
     service,
 )
 
-pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(7200), *MARKS]
 _USES_BY_THE_KERNEL = """set -e; cd /srv/data
 mkfs.ext4 -q image 2M; mount -o loop image /mnt; (cd /mnt; setsid -f sleep 9999 &> /dev/null)
 dd if=/dev/zero of=swap bs=1M count=1; mkswap -q swap; swapon swap
