@@ -40,8 +40,8 @@ def _view(record: Record) -> str:
 
 
 def _transition(record: Record) -> str:
-    plan = [_OF_RESOURCE.sub(r'\1 "\2"', str(each)) for each in record.get("plan", ())]
-    return f"the cluster decided: {', '.join(plan)}" if plan else words.sentence(record)
+    plan = [_OF_RESOURCE.sub(r'\1 "\2"', str(each)) for each in record["plan"]]
+    return f"the cluster decided: {', '.join(plan) or 'no resource starts or stops'}"
 
 
 def _fenced(record: Record) -> str:
@@ -65,5 +65,6 @@ _SENTENCES: Final[Mapping[str, Callable[[Record], str]]] = {
     "view": _view,
     "transition": _transition,
     "fenced": _fenced,
+    "fence_device": lambda record: f"the fence device {words.sentence(record)}",
     "cib_changed": _changed,
 }

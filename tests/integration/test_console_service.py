@@ -122,3 +122,14 @@ def test_a_deleted_file_is_restored_from_the_page(site):
         press(page, "Restore …", "Restore files of nginx")
         expect(page.locator("#state")).to_contain_text("1 restored on n1")
     assert on(site, "n1", "cat '/srv/www/<b> & c'") == "first\n"
+
+
+def test_a_drill_is_offered_only_while_a_spare_is_online(site):
+    with site.visit() as page:
+        page.goto("/resource/nginx")
+        offer = page.locator("#failover").get_by_role("link", name="Run a drill …")
+        expect(offer).to_be_visible()
+        on(site, "n1", "crm --force --wait node standby n2")
+        expect(offer).to_have_count(0)
+        on(site, "n1", "crm --wait node online n2")
+        expect(offer).to_be_visible()

@@ -74,11 +74,13 @@ def parts(
     if how is Health.GOOD and (Health.WARNING in verdicts or any(each.health is not how for each in service.findings)):
         how = Health.WARNING
     spares = [each for each in status.spares if each.service == whole.id]
+    online = {each.name for each in status.nodes if each.state == "online"}
+    may_drill = snapshot.may_change_all and bool(service.places) and any(each.node in online for each in spares)
     failed = [each.node for each in reversed(status.failures) if each.service == whole.id]
     node = next(iter((*service.places, *failed)), status.here)
     inner = [each for top in pieces(whole) for each in (top.children if top.kind == "group" else [top])]
     return how, {
-        "answers": view.answers(whole.id, *answers, spares, snapshot.may_change_all and bool(service.places)),
+        "answers": view.answers(whole.id, *answers, spares, may_drill),
         "facts": view.facts(list(_facts(snapshot, cib, service)), [(each, health(each)) for each in service.needs]),
         "checks": view.checks(service.checks),
         "findings": view.findings(service.findings, may),
