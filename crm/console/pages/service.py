@@ -74,19 +74,24 @@ def parts(
     if how is Health.GOOD and (Health.WARNING in verdicts or any(each.health is not how for each in service.findings)):
         how = Health.WARNING
     spares = [each for each in status.spares if each.service == whole.id]
-    online = {each.name for each in status.nodes if each.state == "online"}
-    may_drill = snapshot.may_change_all and bool(service.places) and any(each.node in online for each in spares)
     failed = [each.node for each in reversed(status.failures) if each.service == whole.id]
     node = next(iter((*service.places, *failed)), status.here)
     inner = [each for top in pieces(whole) for each in (top.children if top.kind == "group" else [top])]
     return how, {
-        "answers": view.answers(whole.id, *answers, spares, may_drill),
+        "answers": view.answers(whole.id, *answers, spares, snapshot.may_change_all and _can_move(service)),
         "facts": view.facts(list(_facts(snapshot, cib, service)), [(each, health(each)) for each in service.needs]),
         "checks": view.checks(service.checks),
         "findings": view.findings(service.findings, may),
         "journal": view.journal(whole.id, journal.read(target, whole.id, node, JOURNAL_LINES), status.nodes),
         "inner": view.inner([(each, grid.describe(each)) for each in inner if each.id != whole.id]),
     }
+
+
+def _can_move(service: Service) -> bool:
+    """Return whether it serves, and one of its spares is online."""
+    online = {each.name for each in service.status.nodes if each.state == "online"}
+    spares = {each.node for each in service.status.spares if each.service == service.whole.id}
+    return bool(service.places and spares & online)
 
 
 def _barring(target: Target, cib: _Element, service: Service) -> Iterator[str]:
