@@ -18,7 +18,7 @@ import sys
 from collections.abc import Mapping
 from typing import Final
 
-from agents.paths import HERE, SYSTEM_PATH, AgentPaths
+from agents.paths import AGENTS_DIR, SYSTEM_PATH, AgentPaths
 from agents.types import Operation
 
 EXIT_REASON_PREFIX: Final = "ocf-exit-reason:"
@@ -63,7 +63,7 @@ def base_environment(paths: AgentPaths, inherited: Mapping[str, str] | None = No
         PCMK_service="vigil",
         # Our own agents need the interpreter and the folder of their helpers.
         VIGIL_PYTHON=sys.executable or "/usr/bin/python3",
-        VIGIL_AGENTS_DIR=str(HERE),
+        VIGIL_AGENTS_DIR=str(AGENTS_DIR),
     )
     if paths.run_dir is not None:
         environment["VIGIL_RUN_DIR"] = str(paths.run_dir)

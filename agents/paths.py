@@ -17,13 +17,17 @@ from pathlib import Path
 from typing import Final
 
 from agents import published
+from agents.code_root import CODE_ROOT
 
-HERE: Final = Path(__file__).resolve().parent
-SHIPPED_OCF: Final = HERE / "ocf"
+AGENTS_DIR: Final = CODE_ROOT / "agents"
+SHIPPED_OCF: Final = AGENTS_DIR / "ocf"
 SHIPPED_PROVIDER: Final = "vigil"
-SHIPPED_ALERTS: Final = HERE / "alerts"
-SHIPPED_FENCE: Final = HERE.parent / "fencing" / "plugins"
-STAND_INS: Final = {("pacemaker", "controld"): SHIPPED_OCF / "DLM", ("pacemaker", "remote"): HERE / "built_in/remote"}
+SHIPPED_ALERTS: Final = AGENTS_DIR / "alerts"
+SHIPPED_FENCE: Final = CODE_ROOT / "fencing" / "plugins"
+STAND_INS: Final = {
+    ("pacemaker", "controld"): SHIPPED_OCF / "DLM",
+    ("pacemaker", "remote"): AGENTS_DIR / "built_in/remote",
+}
 """Agents that come only with Pacemaker's daemons, and our agents that run if they are not installed."""
 
 ENV_OCF_PATH: Final = "VIGIL_OCF_PATH"

@@ -12,7 +12,7 @@ from agents import health_check
 from agents.application import address, handover, name_server, units
 from agents.application.facts import DNS_CHECK, DNS_PORT, PORT_CHECK, Address, Machine, Order
 from agents.conditions.port_probe import CLOSED, MAX_TRIED, knock
-from agents.preparation.job import Obstacle
+from agents.host import StepError
 from agents.step_program import serve
 
 _CHANGES: Final = {"reserve": handover.reserve, "cancel": handover.cancel, "take": handover.take, "give": handover.give}
@@ -40,4 +40,4 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    serve(lambda step, job: _perform(step, Order(**job)), Obstacle)
+    serve(lambda step, job: _perform(step, Order(**job)), StepError)

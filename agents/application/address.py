@@ -14,8 +14,7 @@ from typing import Any, Final
 from agents import garp
 from agents.application.facts import Address
 from agents.conditions.obstacle import Obstacle, Unmet
-from agents.preparation.machine import run
-from agents.preparation.network import own_addresses
+from agents.host import own_addresses, run
 
 PATIENCE_MS: Final = 500
 """Time for the owner of an address to answer."""

@@ -12,8 +12,7 @@ from agents.application.facts import Unit
 from agents.conditions.obstacle import Obstacle, Unmet
 from agents.engines import naming
 from agents.engines.asking import Container, EngineError, Engines
-from agents.preparation import job
-from agents.preparation.machine import run
+from agents.host import StepError, run
 from agents.unit_parts import Properties
 
 LIMIT_S: Final = 20
@@ -61,7 +60,7 @@ def disarm(unit: Properties) -> None:
     try:
         asyncio.run(work())
     except EngineError as error:
-        raise job.Obstacle(f"a restart policy stays on: {error}") from None
+        raise StepError(f"a restart policy stays on: {error}") from None
 
 
 async def _ask(named: Sequence[naming.Named]) -> tuple[list[Container], list[Container]]:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents import unit_parts
+from agents import unit_parts, unit_properties
 from agents.application import units
 from agents.application.application import Application, hosted
 from agents.application.facts import Belongings, Place
@@ -22,7 +22,7 @@ from agents.conditions.notes import Notes
 from agents.engines.naming import is_engine
 from agents.folders import stores
 from agents.folders.scope import is_within
-from agents.preparation.machine import has_systemd, run
+from agents.host import has_systemd, run
 
 ROOT = Path("/")
 _COMMON_USERS: Final = frozenset(("", "root", "nobody", "daemon", "www-data", "apache", "nginx", "wwwrun"))
@@ -121,7 +121,7 @@ def _companions(application: Application, signs: _Signs) -> Iterator[str]:
     ):
         is_local = (ROOT / "etc/systemd/system" / re.sub(r"@.*\.", "@.", name)).exists()
         if name in near or is_local:
-            shown = units.show(name)
+            shown = unit_properties.show(name)
             is_job = shown.get("Type") == "oneshot" and shown.get("RemainAfterExit") != "yes"
             if not is_job and (name in near or _works_for(application, signs, shown)):
                 yield name
@@ -130,7 +130,7 @@ def _companions(application: Application, signs: _Signs) -> Iterator[str]:
 def _works_for(application: Application, signs: _Signs, unit: Properties) -> bool:
     if re.match(rf"{re.escape(application.stem)}[-_]", unit.get("Id", "")):
         return True
-    worker = units.show(unit["Unit"]) if unit.get("Unit") else unit  # A timer only starts its service.
+    worker = unit_properties.show(unit["Unit"]) if unit.get("Unit") else unit  # A timer only starts its service.
     if re.split("[@.]", worker.get("Id", ""))[0] == application.stem:  # Another instance is another application.
         return False
     texts = (worker.get(each, "") for each in ("ExecStart", "WorkingDirectory", "EnvironmentFiles", "Environment"))

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from agents.conditions.obstacle import Obstacle, complete
+from agents.step_values import known
 
-UNIT_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,254}")
-"""The characters of systemd.unit(5). They exclude the patterns and options of systemctl."""
 ENDLESS_S: Final = 3600
 """Time for a start or stop on which systemd sets no limit."""
 DNS_PORT: Final = 53
@@ -164,8 +162,3 @@ class Belongings:
     def of(cls, answer: Mapping[str, Any]) -> Belongings:
         found: Belongings = known(cls, {**answer, "places": [known(Place, each) for each in answer["places"]]})
         return found
-
-
-def known(kind: Any, values: Mapping[str, Any]) -> Any:
-    """Leave out the facts that only a newer node knows."""
-    return kind(**{name: value for name, value in values.items() if name in kind.__dataclass_fields__})

@@ -7,12 +7,11 @@ import re
 from pathlib import Path
 from typing import Final
 
-from agents import runner
+from agents import runner, unit_properties
 from agents.application import containers, units
 from agents.application.facts import ENDLESS_S, Order
+from agents.host import StepError, has_systemd, run
 from agents.paths import AgentPaths
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import has_systemd, run
 from agents.systemd import BOOTED, DROP_INS, SystemdConvention
 from agents.types import AgentId, Operation
 from agents.unit_triggers import WANTS
@@ -31,7 +30,7 @@ def cancel(order: Order) -> None:
 
 def take(order: Order) -> None:
     for name in reversed(order.units):
-        unit = units.show(name)
+        unit = unit_properties.show(name)
         if units.is_enabled(unit):
             _disable(name, runtime=unit["UnitFileState"].endswith("runtime"))
         if units.is_running(unit) and name in order.stop:
@@ -50,7 +49,7 @@ def give(order: Order) -> None:
             (BOOTED / f"{name}.d" / file).unlink(missing_ok=True)
     run("systemctl", "daemon-reload")
     for name in (each for each in order.units if each not in order.stop):
-        unit = units.show(name)
+        unit = unit_properties.show(name)
         if unit.get("UnitFileState") in ("disabled", "linked", "indirect") or "/init.d/" in unit.get("SourcePath", ""):
             run("systemctl", "enable", "--", name)
     run("sync", "--file-system", _UNIT_FILES)
@@ -72,4 +71,4 @@ def _disable(name: str, *, runtime: bool) -> None:
 def _operate(agent: AgentId, action: str, what: str, **parameters: str) -> None:
     result = asyncio.run(runner.run(Operation(agent, action, "protect", parameters, timeout_ms=ENDLESS_S * 1000)))
     if not result.ok:
-        raise Obstacle(f"the {action} of {what} failed: {result.exit_reason}")
+        raise StepError(f"the {action} of {what} failed: {result.exit_reason}")

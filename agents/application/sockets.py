@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from agents.preparation.machine import run
+from agents.host import run
 
 
 class Listener(NamedTuple):

@@ -22,10 +22,11 @@ from agents.application import containers, sockets
 from agents.application.facts import ENDLESS_S, Unit
 from agents.conditions.check import SCRIPTS
 from agents.conditions.obstacle import Obstacle, Unmet, missing
-from agents.preparation.machine import has_systemd, run
+from agents.host import has_systemd
 from agents.shutdown_order import outlives_daemon
 from agents.systemd import DROP_INS, is_idle, is_started, overridden
 from agents.unit_parts import commands, is_interpreter
+from agents.unit_properties import show
 from agents.unit_triggers import WANTS
 
 Properties = Mapping[str, str]
@@ -37,10 +38,6 @@ _INLINE: Final = re.compile(r"-[a-z]{0,3}c|-m|-e|--eval|--command")
 """After these options, an interpreter gets code or a module."""
 _EXECUTED: Final = ("ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop")
 _MADE_AT_START: Final = ("StateDirectory", "RuntimeDirectory", "CacheDirectory", "LogsDirectory")
-
-
-def show(name: str) -> Properties:
-    return unit_parts.all_properties(run("systemctl", "show", "--", name))
 
 
 def is_running(unit: Properties) -> bool:

@@ -17,9 +17,9 @@ from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from agents import garp
+from agents import garp, local_addresses
 from agents.conditions.obstacle import Obstacle, Unmet
-from agents.vrrp import machine
+from agents.local_addresses import DROP_IN
 
 PATIENCE_MS: Final = 500
 MAX_ASKED: Final = 16
@@ -46,7 +46,7 @@ def sample(addresses: Collection[str], before: Collection[Obstacle]) -> set[str]
 def others(addresses: Collection[str]) -> list[Obstacle]:
     """Return an obstacle for each machine that answers for an address which this one has, too. Raise OSError."""
     wanted = {ip_address(each): each for each in sorted(addresses)}
-    if not (held := machine.held(wanted, machine.addresses())):
+    if not (held := local_addresses.held(wanted, local_addresses.addresses())):
         return []
     links, groups = dict(_links()), dict[tuple[int, int], dict[str, str]]()
     for address, index in held.items():
@@ -58,7 +58,8 @@ def others(addresses: Collection[str]) -> list[Obstacle]:
     for (index, _), asked in groups.items():
         for ip, mac in garp.owners(socket.if_indextoname(index), list(asked), PATIENCE_MS):
             found.setdefault(mac, []).append(asked[ip])
-    if found and machine.held(wanted, machine.addresses()) != held:  # The answers may come from the next node.
+    # The answers may come from the next node.
+    if found and local_addresses.held(wanted, local_addresses.addresses()) != held:
         return []
     return [
         Obstacle(
@@ -74,7 +75,7 @@ def others(addresses: Collection[str]) -> list[Obstacle]:
 
 def returned_keepalived() -> list[Obstacle]:
     """Return an obstacle if keepalived runs on a machine that has changed over from it."""
-    if not machine.DROP_IN.exists() or not (processes := machine.keepalived()):
+    if not DROP_IN.exists() or not (processes := local_addresses.keepalived()):
         return []
     cause = f"keepalived runs again (process {min(processes)}), and can add or remove the cluster's addresses"
     return [Obstacle(Unmet.ADDRESS_TAKEN, cause, "keep it from starting, and repeat `crm takeover keepalived`")]

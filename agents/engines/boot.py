@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents import durable
+from agents.code_root import CODE_ROOT
 from agents.engines.naming import Named
 
 UNITS: Final = Path("/etc/systemd/system")
@@ -41,7 +42,7 @@ def guard(unit: str, named: Sequence[Named], root: str) -> None:
     """Put the guard on the disk. `root`: Docker's folder; "" if Docker has not told it. Raise OSError."""
     root, file = root or _configured_root(), _file(unit)
     facts = json.dumps({"boot": BOOT_ID.read_text("ascii"), "root": root, "named": [asdict(each) for each in named]})
-    paths = {"root": root, "python": sys.executable, "code": str(Path(__file__).resolve().parents[2])}
+    paths = {"root": root, "python": sys.executable, "code": str(CODE_ROOT)}
     escaped = {name: path.replace("%", "%%") for name, path in paths.items()}
     (link := _link(file)).parent.mkdir(exist_ok=True)
     durable.write(file, _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, **escaped))

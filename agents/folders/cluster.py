@@ -17,7 +17,7 @@ from agents.folders.scope import Scope
 from agents.replicated import facts, record, rules
 from agents.replicated.cluster import Cluster, View
 from agents.replicated.record import Record
-from crm.api.client import Client
+from crm.api.base_client import Client
 from crm.api.errors import ApiError
 
 ANSWER_S: Final = 600.0

@@ -17,6 +17,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
+from agents.code_root import CODE_ROOT
 from agents.syscalls import memory_file
 
 VERSION: Final = 1
@@ -50,7 +51,7 @@ class Certificates:
             if (keys := self._key_file.read_bytes()) != self._keys:
                 # The libraries for certificates would double the memory of this process.
                 command = (sys.executable, "-m", "crm.credentials", str(self._key_file), "member", self._node)
-                made = subprocess.run(command, capture_output=True, cwd=Path(__file__).parents[2], check=False)
+                made = subprocess.run(command, capture_output=True, cwd=CODE_ROOT, check=False)
                 if made.returncode:
                     raise OSError(f"no certificate: {made.stderr.decode(errors='replace').strip()}")
                 self._contexts, self._keys = {each: _context(made.stdout, each) for each in (True, False)}, keys

@@ -20,7 +20,7 @@ from agents.conditions.check import MADE_AT_START, Check, Result, is_in, stamps
 from agents.conditions.comparing import ABSENT
 from agents.conditions.notes import Notes
 from agents.conditions.obstacle import Obstacle, Unmet
-from agents.preparation.machine import has_systemd
+from agents.host import has_systemd
 
 _UNIT_FILES: Final = "/etc/systemd/system"
 _OF_ALL_UNITS: Final = ("/etc/passwd", "/etc/group", "/run/systemd/generator", _UNIT_FILES)

@@ -10,7 +10,8 @@ from agents.conditions import replaced, trial
 from agents.conditions.check import Check, Result, stamps
 from agents.conditions.notes import Notes
 from agents.conditions.obstacle import Obstacle, Unmet
-from agents.preparation import job, network
+from agents.host import StepError
+from agents.preparation import network
 from agents.sdk.errors import AgentFailure, NotInstalled
 
 _IN_TURN: Final = ("upgrade the other nodes, too. Then restart one server after the other", "crm database restart")
@@ -26,7 +27,7 @@ def database(check: Check) -> Result:
         pids = sorted(wizard.processes(check.given["parameters"]))[:1]
     except NotInstalled as lack:
         return Result([Obstacle(Unmet.SOFTWARE_MISSING, str(lack))])
-    except (job.Obstacle, AgentFailure, FileNotFoundError, PermissionError) as refusal:
+    except (StepError, AgentFailure, FileNotFoundError, PermissionError) as refusal:
         return Result([Obstacle(Unmet.BAD_SETTING, str(refusal))])
     names = network.unknown_names(check.given["peers"]) if check.given["by_name"] else ()
     remedy, command = _RESTARTS.get(check.given["wizard"], _IN_TURN)

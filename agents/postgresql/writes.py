@@ -49,23 +49,23 @@ _HARMLESS: Final = ("28", "57")
 """The classes of errors that say nothing about clients: pg_hba.conf refuses the owner, or a person ends the session."""
 
 
-class Obstacle(NamedTuple):
+class WriteFailure(NamedTuple):
     """`is_local`: another node would not have it."""
 
     text: str = ""
     is_local: bool = False
 
 
-def obstacle_of(wait: str, *, committing: bool) -> Obstacle:
+def obstacle_of(wait: str, *, committing: bool) -> WriteFailure:
     """Explain a late probe by its wait event (PostgreSQL's manual: Wait Event Types). It has none during its login."""
     kind, _, event = wait.partition(" ")
     if event == "SyncRep":
-        return Obstacle("commits wait for a standby")
+        return WriteFailure("commits wait for a standby")
     if kind == "Lock":
-        return Obstacle("a lock holds the commits")
+        return WriteFailure("a lock holds the commits")
     if kind in ("IO", "LWLock") and event.lower().startswith("wal"):
-        return Obstacle(_HUNG_DISK, is_local=True)
-    return Obstacle("a commit does not end" if committing else "a login does not end")
+        return WriteFailure(_HUNG_DISK, is_local=True)
+    return WriteFailure("a commit does not end" if committing else "a login does not end")
 
 
 class _Probe:
@@ -105,7 +105,7 @@ class Writes:
         self._probe: _Probe | None = None
         self._error = ""
         self._looked_s = -LOOK_S
-        self._since = Obstacle(), 0, 0.0
+        self._since = WriteFailure(), 0, 0.0
 
     @property
     def hangs(self) -> bool:
@@ -118,7 +118,7 @@ class Writes:
         if now_s < self._looked_s + LOOK_S:
             return
         self._looked_s, full = now_s, self._server.folder.disk_problems()
-        found = Obstacle(f"a disk takes no writes ({full})", is_local=True) if full else Obstacle()
+        found = WriteFailure(f"a disk takes no writes ({full})", is_local=True) if full else WriteFailure()
         with suppress(AgentFailure, OSError):
             measured = self._measure(now_s)
             found = found if full else measured
@@ -130,7 +130,7 @@ class Writes:
         self.held = found.text if lasted_s >= LOOK_S or self.held else ""
         self.fault = found.text if found.is_local and lasted_s >= self._server.given.server_timeout else ""
 
-    def _measure(self, now_s: float) -> Obstacle:
+    def _measure(self, now_s: float) -> WriteFailure:
         server, probe = self._server, self._probe
         if probe and not probe.thread.is_alive():
             self._error = probe.error
@@ -143,5 +143,5 @@ class Writes:
             statement = _COMMIT.format(server.given.replication_user) if age_s else ""
             self._probe = _Probe(server.begin_login(_NAME), statement)
         if crowded == "t":
-            return Obstacle(_NO_CONNECTION)
-        return Obstacle(self._error)
+            return WriteFailure(_NO_CONNECTION)
+        return WriteFailure(self._error)

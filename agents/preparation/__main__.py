@@ -6,9 +6,9 @@ import sys
 from dataclasses import asdict, replace
 from typing import Any, Final
 
+from agents.host import StepError, run
 from agents.preparation import mariadb, network, postgresql, redis
-from agents.preparation.job import Found, Job, Obstacle
-from agents.preparation.machine import run
+from agents.preparation.job import Found, Job
 from agents.sdk import AgentFailure
 from agents.step_program import serve
 
@@ -26,7 +26,7 @@ def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
         return {"password": password}
     try:
         found = _SERVICES[service].inspect(job)
-    except (Obstacle, AgentFailure) as obstacle:
+    except (StepError, AgentFailure) as obstacle:
         found = Found((str(obstacle),))
     ports = (found.settings.get("port", _PORTS[service][0]), *_PORTS[service][1:])
     closed = network.closed_ports(job, ports, by_name=service == "redis")
@@ -34,4 +34,4 @@ def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    serve(lambda step, job: _perform(sys.argv[1], step, Job(**job)), Obstacle, AgentFailure)
+    serve(lambda step, job: _perform(sys.argv[1], step, Job(**job)), StepError, AgentFailure)

@@ -14,10 +14,6 @@ AGENTS: Final = {
 """The kinds of databases, with the types of resources that run them."""
 
 
-class Obstacle(Exception):
-    """A step cannot be done. The message says why, and what helps."""
-
-
 @dataclass(frozen=True, slots=True)
 class Job:
     """The order for one machine. `servers` begins with the first primary, once that is chosen."""

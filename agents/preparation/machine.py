@@ -11,19 +11,16 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from agents import syscalls
-from agents.conditions import obstacle as condition
-from agents.conditions.obstacle import Unmet
-from agents.paths import AgentPaths
-from agents.preparation.job import Obstacle
+from agents.conditions.obstacle import Obstacle, Unmet
+from agents.host import StepError, has_systemd, run
 from agents.replicated import aside
-from agents.replicated.complaints import first_error
 
 ENABLED_UNITS: Final = "/etc/systemd/system/multi-user.target.wants"
 ROOT = Path("/")
@@ -37,35 +34,6 @@ REACH_LIMIT_S: Final = 10
 """Time for a connection to the first primary."""
 
 
-def run(*command: object, variables: Mapping[str, str] | None = None, text: str = "") -> str:
-    """Return the output of a program. Raise Obstacle if it fails."""
-    ended = subprocess.run(
-        [str(word) for word in command],
-        env={**os.environ, **(variables or {})},
-        input=text,
-        capture_output=True,
-        text=True,
-        errors="replace",
-    )
-    if ended.returncode != 0:
-        said = first_error((ended.stderr or ended.stdout).splitlines())
-        raise Obstacle(f"{command[0]} failed: {said or f'exit code {ended.returncode}'}")
-    return ended.stdout.strip()
-
-
-def need(programs: Mapping[str, str], agent: str = "") -> None:
-    """Raise Obstacle if programs or an agent of `resource-agents` are missing. `programs`: the package of each."""
-    from agents import catalog  # It needs lxml, and agents run without site packages.
-
-    missing = {name: package for name, package in programs.items() if shutil.which(name) is None}
-    if agent and agent not in catalog.ocf_agents(AgentPaths.from_environment(), "heartbeat"):
-        missing[f"ocf:heartbeat:{agent}"] = "resource-agents"
-    if missing:
-        packages = " ".join(dict.fromkeys(missing.values()))
-        tool = next(filter(shutil.which, ("apt-get", "zypper")), "dnf")
-        raise Obstacle(f"it lacks {', '.join(missing)}; to get that:  {tool} install {packages}")
-
-
 def earlier_cluster(notes_dir: Path) -> Iterator[str]:
     if notes_dir.exists():
         yield (
@@ -74,24 +42,20 @@ def earlier_cluster(notes_dir: Path) -> Iterator[str]:
         )
 
 
-def has_systemd() -> bool:
-    return Path("/run/systemd/system").is_dir()
-
-
-def started_at_boot(*units: str) -> Iterator[condition.Obstacle]:
+def started_at_boot(*units: str) -> Iterator[Obstacle]:
     """Yield the units of a database that somebody has enabled again."""
     shown = run("systemctl", "show", "--property=Id,UnitFileState", "--", *units) if units and has_systemd() else ""
     states = (dict(line.partition("=")[::2] for line in block.splitlines()) for block in shown.split("\n\n"))
     for name in sorted({each["Id"] for each in states if each.get("UnitFileState") == "enabled"}):
         cause = f"systemd starts {name} at boot, without the cluster"
-        yield condition.Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {name}", item=name)
+        yield Obstacle(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {name}", item=name)
 
 
 def reach(node: str, port: str) -> None:
     try:
         socket.create_connection((node, int(port)), REACH_LIMIT_S).close()
     except OSError as error:
-        raise Obstacle(f"port {port} of {node} cannot be reached ({error}); open it in the firewall") from None
+        raise StepError(f"port {port} of {node} cannot be reached ({error}); open it in the firewall") from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,13 +109,13 @@ class Server:
                     yield f"another program uses port {self.port}; stop it"
 
     def wait(self, ready: Callable[[], object], log: object) -> None:
-        """Wait for the running server. Raise Obstacle if it ends."""
+        """Wait for the running server. Raise StepError if it ends."""
         while self.processes():
-            with suppress(Obstacle):
+            with suppress(StepError):
                 if ready():
                     return
             time.sleep(LOOK_AGAIN_S)
-        raise Obstacle(f"{self.programs[0]} has ended; {log} says why")
+        raise StepError(f"{self.programs[0]} has ended; {log} says why")
 
     def start(self, *command: str) -> None:
         """Start the server as its user. It outlives this step."""

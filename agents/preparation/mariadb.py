@@ -13,17 +13,17 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
-from agents.conditions.obstacle import Unmet
+from agents.conditions.obstacle import Obstacle, Unmet
 from agents.conditions.settings import Settings
 from agents.conditions.trial import Test
+from agents.host import StepError, run
 from agents.mariadb.copying import size_of_copy
 from agents.mariadb.folder import is_used
 from agents.mariadb.options import INCLUDED_FOLDERS, PACKAGES, Options
 from agents.mariadb.parameters import DEFAULT_FOLDER
-from agents.preparation.job import Found, Job, Obstacle, Room
-from agents.preparation.machine import ENABLED_UNITS, Server, earlier_cluster, run, started_at_boot
+from agents.preparation.job import Found, Job, Room
+from agents.preparation.machine import ENABLED_UNITS, Server, earlier_cluster, started_at_boot
 from agents.replicated import aside
 from agents.replicated.account import Account
 
@@ -35,7 +35,7 @@ def _server(options: Options, folder: object = "") -> Server:
 
 def inspect(job: Job) -> Found:
     if job.folder and not Path(job.folder).is_absolute():
-        raise Obstacle(f"folder is {job.folder!r}; expected an absolute path such as /var/lib/mysql")
+        raise StepError(f"folder is {job.folder!r}; expected an absolute path such as /var/lib/mysql")
     server = _server(options := Options(), job.folder)
     problems = [*options.problems(server.folder), *server.problems(), *earlier_cluster(Path(f"{server.folder}.vigil"))]
     problems += () if is_used(server.folder) or job.folder else server.other_databases(_has_data)
@@ -68,7 +68,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     folder = _folder(parameters)
     server = replace(_server(options, folder), user=parameters.get("user", "mysql"))
     Account(server.user)  # It fails if the user is missing.
-    found = [condition.Obstacle(Unmet.BAD_SETTING, text) for text in options.problems(folder)]
+    found = [Obstacle(Unmet.BAD_SETTING, text) for text in options.problems(folder)]
     found += started_at_boot(*server.units) if not options.files and folder == options.datadir else ()
     files = [file for each in INCLUDED_FOLDERS for file in (each, *Path(each).glob("*.cnf"))]
     return Result(
@@ -112,7 +112,7 @@ def describe_keys(options: Options, server: Server) -> str:
         return " and ".join(f"{each}_key_management" for each in sorted(plugins)) or "none"
     file = server.folder / name
     if file.resolve().is_relative_to(server.folder.resolve()):
-        raise Obstacle(f"its file_key_management_filename is in {server.folder}, which a copy replaces; move the file")
+        raise StepError(f"its file_key_management_filename is in {server.folder}, which a copy replaces; move the file")
     with Account(server.user).acting():
         content = file.read_bytes()
     if options.values.get("file_key_management_filekey"):

@@ -12,19 +12,9 @@ from pathlib import Path
 
 from agents.conditions.obstacle import Obstacle, Unmet
 from agents.conditions.port_probe import CLOSED, MAX_TRIED, how_to_open, knock
+from agents.host import own_addresses
 from agents.preparation.job import Job
-from agents.preparation.machine import run
 from agents.replicated import links
-
-
-def own_addresses() -> dict[ipaddress.IPv4Interface | ipaddress.IPv6Interface, str]:
-    """Return the addresses of this machine, each with its interface."""
-    return {
-        ipaddress.ip_interface(f"{each['local']}/{each['prefixlen']}"): interface["ifname"]
-        for interface in json.loads(run("ip", "-json", "address"))
-        for each in interface["addr_info"]
-        if each.get("scope") == "global"
-    }
 
 
 def network_of(ip: str) -> str:

@@ -13,10 +13,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
-from agents.conditions.obstacle import Unmet
+from agents.conditions.obstacle import Obstacle, Unmet, missing
 from agents.conditions.settings import Settings
+from agents.host import StepError, has_systemd, need, run
 from agents.postgresql import layouts, trial
 from agents.postgresql.agent import OLDEST_VERSION
 from agents.postgresql.control import LIMITS
@@ -24,8 +24,8 @@ from agents.postgresql.folder import SKIPPED, Folder, relink
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.settings import is_ours
 from agents.preparation import network
-from agents.preparation.job import Found, Job, Obstacle, Room
-from agents.preparation.machine import ENABLED_UNITS, Server, earlier_cluster, has_systemd, need, run, started_at_boot
+from agents.preparation.job import Found, Job, Room
+from agents.preparation.machine import ENABLED_UNITS, Server, earlier_cluster, started_at_boot
 from agents.replicated import aside
 from agents.replicated.account import Account
 from agents.replicated.files import read
@@ -41,16 +41,16 @@ def _instance(job: Job) -> dict[str, Any]:
     every: list[dict[str, Any]] = json.loads(run("pg_lsclusters", "--json"))
     found = [each for each in every if not job.folder or Path(job.folder) == Path(each["pgdata"])]
     if not every:
-        raise Obstacle("it has no database; on Debian:  pg_createcluster VERSION main")
+        raise StepError("it has no database; on Debian:  pg_createcluster VERSION main")
     if len(found) != 1:
-        raise Obstacle(f"expected folder= with one of its databases: {', '.join(each['pgdata'] for each in every)}")
+        raise StepError(f"expected folder= with one of its databases: {', '.join(each['pgdata'] for each in every)}")
     return found[0]
 
 
 def _of_rpm(job: Job) -> dict[str, Any]:
     folder, *others = [Path(job.folder)] if job.folder else layouts.data_folders()
     if others:
-        raise Obstacle(f"expected folder= with one of its databases: {', '.join(map(str, (folder, *others)))}")
+        raise StepError(f"expected folder= with one of its databases: {', '.join(map(str, (folder, *others)))}")
     program = layouts.programs_for(folder) / "postgres"
     need({str(program): "postgresql" if shutil.which("apt-get") else "postgresql-server"})
     need({str(program.with_name("pg_rewind")): "postgresql-contrib"})  # as on SUSE
@@ -78,7 +78,7 @@ def inspect(job: Job) -> Found:
         folder = Folder(given, Account(server.user))
         used = bool(folder.database()) and not folder.is_unused()
     except AgentFailure as failure:
-        raise Obstacle(str(failure)) from None
+        raise StepError(str(failure)) from None
     problems += () if used or job.folder else server.other_databases(_has_data)
     shared = {"version": version, "folder": str(server.folder), "network": network.network_of(job.ip)}
     shared |= {"bindir": str(given.programs_dir)} | ({"port": server.port} if own else {})
@@ -107,7 +107,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     given = _given(parameters)
     folder, config, account = given.pgdata, given.config_path, Account(given.user)
     programs = [str(given.programs_dir / name) for name in ("postgres", "pg_rewind", "pg_basebackup", "pg_controldata")]
-    found = [condition.missing("PostgreSQL", "program", each) for each in programs if not shutil.which(each)]
+    found = [missing("PostgreSQL", "program", each) for each in programs if not shutil.which(each)]
     shared, watched = {}, [config, config.with_name("conf.d"), config.with_name("start.conf")]
     if not found and (folder / "global/pg_control").exists():  # A new copy gets this file last.
         try:
@@ -118,7 +118,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
             reason = re.split("(?:LOG|FATAL): +", str(failure).partition("\n")[0])[-1]
         if reason:
             cause = f"PostgreSQL would not start with its settings: {reason}"
-            found.append(condition.Obstacle(Unmet.BAD_SETTING, cause, path=str(config)))
+            found.append(Obstacle(Unmet.BAD_SETTING, cause, path=str(config)))
     return Result(
         (*found, *_started_at_boot(folder, config.with_name("start.conf"))),
         shared,
@@ -156,12 +156,12 @@ def _given(parameters: Mapping[str, str]) -> Parameters:
     return Parameters()
 
 
-def _started_at_boot(folder: Path, debian: Path) -> Iterator[condition.Obstacle]:
+def _started_at_boot(folder: Path, debian: Path) -> Iterator[Obstacle]:
     if not debian.exists():
         yield from started_at_boot(*_units(folder))
     elif re.search(r"(?m)^\s*auto\b", read(debian)) and any(started_at_boot("postgresql")):
         cause = "systemd starts the database at boot, without the cluster"
-        yield condition.Obstacle(Unmet.STARTS_ITSELF, cause, f"write manual into {debian}", path=str(debian))
+        yield Obstacle(Unmet.STARTS_ITSELF, cause, f"write manual into {debian}", path=str(debian))
 
 
 def _rules(hba: Path) -> str:
@@ -174,7 +174,7 @@ def offer(job: Job) -> str:
     instance = _instance(job)
     if not Path(instance["pgdata"], "PG_VERSION").exists():
         if "configdir" in instance:
-            raise Obstacle(f"{instance['pgdata']} has no database; choose another primary")
+            raise StepError(f"{instance['pgdata']} has no database; choose another primary")
         server = _server(instance)  # No RPM creates a database.
         server.own(server.folder, 0o700)
         _as_owner(server, "initdb", "--encoding=UTF8", "--auth-local=peer", "--auth-host=scram-sha-256")

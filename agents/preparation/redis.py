@@ -15,14 +15,14 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from agents.conditions import obstacle as condition
 from agents.conditions.check import Result, stamps
-from agents.conditions.obstacle import Cause, Unmet
+from agents.conditions.obstacle import Cause, Obstacle, Unmet
 from agents.conditions.settings import Settings
 from agents.conditions.trial import Test
+from agents.host import StepError, need, run
 from agents.preparation import redis_log
-from agents.preparation.job import Found, Job, Obstacle
-from agents.preparation.machine import ENABLED_UNITS, Server, need, reach, run, started_at_boot
+from agents.preparation.job import Found, Job
+from agents.preparation.machine import ENABLED_UNITS, Server, reach, started_at_boot
 
 ETC = Path("/etc")
 _CONFIGS: Final = ("{0}/{0}.conf", "{0}.conf", "{0}/default.conf")
@@ -50,13 +50,13 @@ replicaof no-such-master {port}
 def settings(path: Path, depth: int = 0) -> dict[str, str]:
     """Return the last value of each directive that has one word."""
     if depth > MAX_INCLUDES:
-        raise Obstacle(f"{path} is included more than {MAX_INCLUDES} levels deep")
+        raise StepError(f"{path} is included more than {MAX_INCLUDES} levels deep")
     found: dict[str, str] = {}
     for number, line in enumerate(path.read_text(encoding="utf-8-sig", errors="replace").splitlines(), 1):
         try:
             words = [] if line.lstrip().startswith("#") else shlex.split(line)
         except ValueError:
-            raise Obstacle(f"{path}, line {number}: expected a closing quote") from None
+            raise StepError(f"{path}, line {number}: expected a closing quote") from None
         match words:
             case [name, pattern] if name.lower() == "include":
                 for each in sorted(glob.glob(pattern)):  # noqa: PTH207 - the pattern is absolute
@@ -93,7 +93,7 @@ def _server() -> Server:
     own = settings(_theirs())
     folder = Path(own.get("dir", "."))
     if not folder.is_absolute() or folder.name in ("", "tmp", "lib", "var", "srv"):
-        raise Obstacle(
+        raise StepError(
             f"{_theirs()} has no folder of its own for the data; expected a line such as:  dir /var/lib/redis"
         )
     name = _product()
@@ -114,10 +114,10 @@ def _ask(server: Server, *words: str) -> str:
         try:
             if not _ERROR.match(said := run(f"{_product()}-cli", "-p", server.port, *words, variables=login)):
                 return said
-            failure = Obstacle(said)
-        except Obstacle as obstacle:
+            failure = StepError(said)
+        except StepError as obstacle:
             failure = obstacle
-    raise Obstacle(f"Redis does not answer on 127.0.0.1 with the password of {_theirs()}: {failure}")
+    raise StepError(f"Redis does not answer on 127.0.0.1 with the password of {_theirs()}: {failure}")
 
 
 def inspect(job: Job) -> Found:
@@ -129,7 +129,7 @@ def inspect(job: Job) -> Found:
         "redis",
     )
     if not _theirs().is_file():
-        raise Obstacle(f"it lacks {_theirs()}. On SUSE, copy default.conf.example to default.conf")
+        raise StepError(f"it lacks {_theirs()}. On SUSE, copy default.conf.example to default.conf")
     server, own = _server(), settings(_theirs())
     problems = [*server.problems(), *_wrong_settings(own, _theirs())]
     running = bool(server.processes())
@@ -158,7 +158,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     programs = parameters.get("bin", "redis-server"), parameters.get("client_bin", "redis-cli")
     need(dict.fromkeys(programs, f"{_product()}-server" if shutil.which("apt-get") else _product()))
     own = settings(file := Path(parameters.get("config") or _theirs()))
-    found = [condition.Obstacle(Unmet.BAD_SETTING, text) for text in _wrong_settings(own, file)]
+    found = [Obstacle(Unmet.BAD_SETTING, text) for text in _wrong_settings(own, file)]
     found += started_at_boot(*_server().units) if file == _ours() else ()
     return Result(
         found,
@@ -196,7 +196,7 @@ def _has_keys(folder: Path) -> bool:
     try:
         check = f"{_product()}-check-rdb"
         return any("] 0 keys read" not in run(check, each) for each in files if each.suffix != ".manifest")
-    except Obstacle:  # It is a log of changes, or damaged.
+    except StepError:  # It is a log of changes, or damaged.
         return True
 
 
@@ -260,7 +260,7 @@ def _wait_for_log(server: Server) -> None:
     failed = "aof_last_bgrewrite_status:err"
     server.wait(lambda: done <= (now := state()) or failed in now, _log())
     if failed in state():
-        raise Obstacle(f"Redis cannot write its log of changes to {server.folder}; {_log()} says why")
+        raise StepError(f"Redis cannot write its log of changes to {server.folder}; {_log()} says why")
 
 
 def _log() -> str:

@@ -17,10 +17,10 @@ import termios
 import time
 from collections.abc import Collection, Mapping
 from contextlib import chdir, suppress
-from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
 from agents import verdict
+from agents.code_root import CODE_ROOT
 from agents.replicated.given import Given
 from agents.sdk import AgentFailure, Daemon, NotInstalled, State
 
@@ -148,7 +148,7 @@ class Actions(Given):
         self.file("password").touch(0o600)
         self.file("password").write_text(f"{self.password}\n", encoding="utf-8")
         code = _KEEPER.format(self.keeper_module)
-        command = (sys.executable, *self.python_options, "-c", code, Path(__file__).parents[2], self.instance)
+        command = (sys.executable, *self.python_options, "-c", code, CODE_ROOT, self.instance)
         pid = keeper.start(command, output=self.file("errors"))
         while not (found := verdict.read(self.file("verdict"), pid)):
             self.check_begun()

@@ -24,7 +24,7 @@ from agents.replicated.record import Condition, Record
 from agents.replicated.sight import ATTRIBUTE as SIGHT
 from agents.sdk import AgentFailure
 from crm.api import errors
-from crm.api.client import Client
+from crm.api.base_client import Client
 from crm.api.errors import ApiError
 
 TIMEOUT_S: Final = 10.0

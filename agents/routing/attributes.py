@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.routing.model import SESSIONS
-from crm.api.client import Client, socket_path
+from crm.api.base_client import Client, socket_path
 from crm.api.errors import ApiError
 
 ANSWER_S: Final = 2.0

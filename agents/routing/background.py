@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
+from agents.code_root import CODE_ROOT
 from agents.sdk import Agent, AgentFailure, Daemon, State
 
 ROUND_S: Final = 1.0
@@ -31,7 +32,7 @@ class Background(Agent):
     def launch(self) -> None:
         self.end()
         self.file("log").parent.mkdir(parents=True, exist_ok=True)
-        program = _PROGRAM.format(str(Path(__file__).resolve().parents[2]), type(self).__module__, type(self).__name__)
+        program = _PROGRAM.format(str(CODE_ROOT), type(self).__module__, type(self).__name__)
         Daemon(self).start([sys.executable, "-I", "-S", "-c", program], output=self.file("log"))
 
     def end(self) -> None:

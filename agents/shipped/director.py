@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+from agents.code_root import CODE_ROOT
 from agents.director import kernel
 from agents.director.balancer import DAMAGED, Balancer, Plan, differing
 from agents.director.checks import Check, Kind, dns_query, status_codes
@@ -245,7 +246,7 @@ class Director(Agent):
         self._compared()
 
     def _launch(self) -> int:
-        program = PROGRAM.format(str(Path(__file__).resolve().parents[2]))
+        program = PROGRAM.format(str(CODE_ROOT))
         log = self.file("log")
         log.unlink(missing_ok=True)
         return Daemon(self).start([sys.executable, "-I", "-S", "-c", program], output=log)

@@ -83,12 +83,13 @@ class Replication(Agent):
 
     def _repair_log(self) -> None:
         """Debian's agent cannot do this, so the wizard starts this resource before Redis."""
-        from agents.preparation import job, redis  # Each monitor would have to load them.
+        from agents.host import StepError  # Each monitor would have to load them.
+        from agents.preparation import redis
 
         try:
             if done := redis.repair_log():
                 self.log(done, "WARNING")
-        except (OSError, job.Obstacle) as error:
+        except (OSError, StepError) as error:
             self.log(f"Redis's append-only file was not checked: {error}", "WARNING")
 
     @property

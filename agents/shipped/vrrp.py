@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.code_root import CODE_ROOT
 from agents.paths import DEFAULT_RUN_DIR
 from agents.sdk import Agent, AgentFailure, Daemon, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
@@ -63,7 +64,7 @@ class VRRP(Agent):
         Daemon(self).stop()
         self.file("alive").parent.mkdir(parents=True, exist_ok=True)
         self.file("alive").unlink(missing_ok=True)
-        program = PROGRAM.format(str(Path(__file__).resolve().parents[2]))
+        program = PROGRAM.format(str(CODE_ROOT))
         Daemon(self).start([sys.executable, "-I", "-S", "-c", program], output=self.file("log"))
 
     def stop(self) -> None:

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents import durable
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
+from agents.host import StepError, run
 from agents.step_program import serve
 from agents.volumes import content, disks, host, jobs, mounts, ports, records, settings, upkeep
 from agents.volumes.facts import Order
@@ -47,7 +46,7 @@ def _unguard(order: Order) -> None:
 def _unused(step: Callable[[Order], None], order: Order) -> None:
     """Run a step that gives up a set-up. An old configuration can take a volume for new, but the node knows better."""
     if (record := records.find(order.name)) and record.used:
-        raise Obstacle(f"the volume {order.name} has the service's data; see:  crm help guide/data")
+        raise StepError(f"the volume {order.name} has the service's data; see:  crm help guide/data")
     step(order)
 
 
@@ -130,4 +129,4 @@ def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 if __name__ == "__main__":
-    serve(perform, Obstacle)
+    serve(perform, StepError)

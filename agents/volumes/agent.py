@@ -6,7 +6,7 @@ import os
 import shlex
 from pathlib import Path
 
-from agents.preparation.job import Obstacle
+from agents.host import StepError
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
 from agents.volumes import content, facts, jobs, mounts, owners
 
@@ -37,7 +37,7 @@ class Volume(Agent):
                 mounts.release(self.device, self.log)  # Half a start may have mounted it without the owners.
                 content.thaw(self.volume)
                 self._mount()
-        except Obstacle as error:
+        except StepError as error:
             raise AgentFailure(str(error)) from None
 
     def stop(self) -> None:

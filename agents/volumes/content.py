@@ -25,10 +25,8 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from agents import durable
-from agents.application import units
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
+from agents import durable, unit_properties
+from agents.host import StepError, run
 from agents.replicated import aside
 from agents.volumes import copying, mounts, owners, records
 from agents.volumes.facts import Order, Volume
@@ -66,12 +64,12 @@ def mark_used(name: str, folders: Sequence[str]) -> None:
 def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
     root, used = enter(order.name), used_folders(order.name)
     for each in used.intersection(order.folders):
-        raise Obstacle(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
+        raise StepError(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
     seal = {**seal_of(order.name), "folders": dict.fromkeys(used, 1)} if used else {}
     durable.write(root / SEAL, json.dumps(seal))
     if last:
         for text in mounts.residents([Path(each) for each in order.folders]):
-            raise Obstacle(f"{text}, and would stay in the original; end it, or let it leave that folder")
+            raise StepError(f"{text}, and would stay in the original; end it, or let it leave that folder")
         if record := records.find(order.name):
             records.save(replace(record, compared_ns=time.time_ns()))
     _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
@@ -138,23 +136,23 @@ def put_back(name: str) -> None:
     """Let the copies of `copy_out` take the places of their folders."""
     record = records.need(name)
     if not record.returned:
-        raise Obstacle(f"it has no complete copy of the volume {name}")
+        raise StepError(f"it has no complete copy of the volume {name}")
     for text, inode in record.returned.items():
         folder, copy = Path(text), _returning(record.volume, text)
         if aside.is_mount_point(folder):
-            raise Obstacle(f"{folder} is still mounted")
+            raise StepError(f"{folder} is still mounted")
         if copy.exists() and copy.stat().st_ino == inode:
             set_aside(folder)
             copy.rename(folder)
             durable.flush(folder.parent)
         if not folder.exists() or folder.stat().st_ino != inode:
-            raise Obstacle(f"{copy} is gone. The data are still in {record.volume.store}")
+            raise StepError(f"{copy} is gone. The data are still in {record.volume.store}")
 
 
 def set_aside(folder: Path, like: Path | None = None) -> Path | None:
     """Leave an empty folder at a place. Return the new name of what was there. `like`: gives owner and mode."""
     if folder.is_symlink() or aside.is_mount_point(folder):
-        raise Obstacle(f"{folder} is a link or a mount point; expected a plain folder")
+        raise StepError(f"{folder} is a link or a mount point; expected a plain folder")
     kept = None
     if folder.exists() and any(folder.iterdir()):
         kept = folder.rename(aside.new_folder(folder, f"{ASIDE}.{time.strftime('%Y%m%d.%H%M%S')}"))
@@ -203,7 +201,7 @@ def enter(name: str) -> Path:
         os.chdir(root_of(name))
         if Path().stat().st_dev != records.RUN.stat().st_dev:
             return root_of(name)
-    raise Obstacle(f"the volume {name} is not mounted here")
+    raise StepError(f"the volume {name} is not mounted here")
 
 
 def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None:
@@ -215,7 +213,7 @@ def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None
     notes.unlink(missing_ok=True)
     for source, target in pairs.items():
         if not source.is_dir() or target.is_symlink():
-            raise Obstacle(f"expected the folders {source} and {target}")
+            raise StepError(f"expected the folders {source} and {target}")
         target.mkdir(0o700, exist_ok=True)
         if last:
             copying.last_pass(source, target, equal.get(str(source), {}), tell)
@@ -227,11 +225,11 @@ def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None
 
 def _refuse_writers(folders: Sequence[Path]) -> None:
     for text in mounts.writers(folders):
-        raise Obstacle(f"{text}; stop it, or protect its unit with the service")
+        raise StepError(f"{text}; stop it, or protect its unit with the service")
 
 
 def _accounts(names: Sequence[str]) -> dict[str, dict[str, int]]:
     """Return the accounts of units. They may own no file yet."""
-    shown = [each for each in map(units.show, names) if each.get("DynamicUser") != "yes"]
+    shown = [each for each in map(unit_properties.show, names) if each.get("DynamicUser") != "yes"]
     users = [each.get("User", "") for each in shown]
     return owners.here({"users": users, "groups": [*users, *(each.get("Group", "") for each in shown)]})

@@ -21,8 +21,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
+from agents.host import StepError, run
 from agents.volumes.jobs import Tell
 
 Equal = dict[str, list[int]]
@@ -52,7 +51,7 @@ def first_pass(source: Path, target: Path, tell: Tell) -> Equal:
 
 
 def last_pass(source: Path, target: Path, equal: Equal, tell: Tell) -> None:
-    """Complete the copy of a folder that nobody writes to. Raise Obstacle unless it is equal, and on the disk."""
+    """Complete the copy of a folder that nobody writes to. Raise StepError unless it is equal, and on the disk."""
     _copy(source, target, tell)
     if different := list(_different(source, target, equal, tell)):  # rsync goes by size and time.
         for name in different:
@@ -61,7 +60,7 @@ def last_pass(source: Path, target: Path, equal: Equal, tell: Tell) -> None:
         different = list(_different(source, target, equal, tell))
     listed = run(*_RSYNC, "--dry-run", "--out-format=%n", f"{source}/", target).splitlines()
     for name in (*different, *listed):
-        raise Obstacle(f"the copy of {source / name} differs from it. Does another program write there?")
+        raise StepError(f"the copy of {source / name} differs from it. Does another program write there?")
 
 
 def walk(top: Path) -> Iterator[tuple[str, os.stat_result]]:
@@ -122,5 +121,5 @@ def _copy(source: Path, target: Path, tell: Tell, tolerated: tuple[int, ...] = (
                     tell("copied", int(count[1]))
         if rsync.returncode not in (0, *tolerated):
             said.seek(0)
-            raise Obstacle(f"the copy of {source} failed: {said.readline().strip() or rsync.returncode}")
+            raise StepError(f"the copy of {source} failed: {said.readline().strip() or rsync.returncode}")
     run("sync", "--file-system", target)

@@ -20,8 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from agents import durable
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
+from agents.host import StepError, run
 from agents.volumes import mounts, records, settings
 from agents.volumes.facts import MIB, Room, Volume, clearing
 from agents.volumes.jobs import Tell
@@ -39,7 +38,7 @@ def module_version(*options: str) -> int | None:
     with suppress(OSError):
         if not options and (loaded := re.match(r"version: (\d+)", Path("/proc/drbd").read_text(encoding="ascii"))):
             return int(loaded[1])
-    with suppress(OSError, Obstacle, ValueError):
+    with suppress(OSError, StepError, ValueError):
         return int(run("modinfo", *options, "-F", "version", "drbd").partition(".")[0])
     return None
 
@@ -71,7 +70,7 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
     """Make the disk with DRBD's metadata, and bring DRBD up."""
     record = records.find(volume.name) or Record(volume)
     if record.volume != volume:
-        raise Obstacle(f"it has another volume with the name {volume.name}")
+        raise StepError(f"it has another volume with the name {volume.name}")
     records.save(record)
     run("modprobe", "drbd")
     _configure(volume, secret, commands)
@@ -87,7 +86,7 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
             run("drbdadm", "create-md", "--force", volume.resource)
             durable.flush(Path(volume.disk))
         elif kinds != ["drbd"]:
-            raise Obstacle(f"{volume.disk} has got a signature ({', '.join(kinds)})")
+            raise StepError(f"{volume.disk} has got a signature ({', '.join(kinds)})")
         records.save(replace(record, stage=Stage.MADE))
     run("drbdadm", "adjust", volume.resource)
     note_size(volume)
@@ -97,7 +96,7 @@ def pair(volume: Volume, secret: str, commands: str) -> None:
     """Give a volume that exists a new peer."""
     record = records.need(volume.name)
     if replace(record.volume, addresses=volume.addresses) != volume:
-        raise Obstacle(f"it has another volume with the name {volume.name}")
+        raise StepError(f"it has another volume with the name {volume.name}")
     records.save(replace(record, volume=volume))
     _configure(volume, secret, commands)
     run("drbdadm", "adjust", volume.resource)
@@ -124,7 +123,7 @@ def enlarge(volume: Volume, size_bytes: int) -> None:
         _allocate(volume, size_bytes)
         run("losetup", "--set-capacity", Path(volume.disk).resolve())
     else:
-        raise Obstacle(f"{volume.disk} is too small")
+        raise StepError(f"{volume.disk} is too small")
 
 
 def join(volume: Volume) -> None:
@@ -133,7 +132,7 @@ def join(volume: Volume) -> None:
     while (states := run("drbdadm", "dstate", volume.resource)) != "UpToDate/UpToDate":
         link = run("drbdadm", "cstate", volume.resource)
         if time.monotonic() > deadline:
-            raise Obstacle(f"DRBD does not get ready ({link}, {states}); dmesg says why")
+            raise StepError(f"DRBD does not get ready ({link}, {states}); dmesg says why")
         if (link, states) == ("Connected", "Inconsistent/Inconsistent"):
             run("drbdadm", "new-current-uuid", "--clear-bitmap", f"{volume.resource}/0")
         else:
@@ -150,7 +149,7 @@ def make_file_system(volume: Volume) -> None:
         options = "nodiscard,lazy_itable_init=0,lazy_journal_init=1"
         run("mkfs.ext4", "-q", "-b", 4096, "-i", 8192, "-m", 0, "-E", options, volume.device)
     elif kinds != ["ext4"]:
-        raise Obstacle(f"{volume.device} has a signature ({', '.join(kinds)})")
+        raise StepError(f"{volume.device} has a signature ({', '.join(kinds)})")
 
 
 def remove(record: Record, *, with_disk: bool) -> None:
@@ -214,7 +213,7 @@ def provide(volume: Volume) -> None:
         volume.room == Room.FILE
         and run("losetup", "--noheadings", "--output", "DIO", Path(volume.disk).resolve()) != "1"
     ):
-        raise Obstacle(f"the disk of {volume.store} permits no direct I/O; expected LVM or --data-device")
+        raise StepError(f"the disk of {volume.store} permits no direct I/O; expected LVM or --data-device")
 
 
 def _zero(volume: Volume, tell: Tell) -> None:
@@ -232,7 +231,7 @@ def _zero(volume: Volume, tell: Tell) -> None:
 
 def _need_empty(volume: Volume) -> None:
     if volume.room == Room.DEVICE and (problem := device_problem(volume.disk)):
-        raise Obstacle(problem)
+        raise StepError(problem)
 
 
 def _unit(volume: Volume) -> Path:

@@ -12,8 +12,8 @@ from itertools import permutations
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from agents.application.facts import UNIT_NAME, known
 from agents.known import resource_of
+from agents.step_values import UNIT_NAME, known
 
 HOME: Final = "/var/lib/vigil-volumes"
 """Has the records, and the files that serve as disks."""

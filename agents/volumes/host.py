@@ -16,11 +16,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.conditions.obstacle import Obstacle as Condition
-from agents.conditions.obstacle import Unmet
+from agents.conditions.obstacle import Obstacle, Unmet
+from agents.host import StepError, has_systemd, need, run
 from agents.known import resource_of
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import has_systemd, need, run
 from agents.volumes import copying, disks, mounts, owners, ports, records, settings
 from agents.volumes.facts import Folder, Host, Link, Order
 
@@ -65,30 +63,30 @@ def inspect(order: Order) -> Host:
     return _with_device(found, order) if order.device else found
 
 
-def lasting(configured: Collection[str]) -> Iterator[Condition]:
+def lasting(configured: Collection[str]) -> Iterator[Obstacle]:
     """Yield the conditions of this node's volumes that no longer hold. `configured`: the cluster's DRBD resources."""
     if not (found := records.every()):
         return
     for text in _problems():
-        yield Condition(Unmet.HOST_UNFIT, text, item=re.sub(r"\W+", "-", text)[:24])
+        yield Obstacle(Unmet.HOST_UNFIT, text, item=re.sub(r"\W+", "-", text)[:24])
     for record in found:
         volume = record.volume
         if record.guarded and volume.resource not in configured:
             cause = f"the configuration has no volume {volume.name}, but {volume.store} may have its only current data"
-            yield Condition(Unmet.BAD_SETTING, cause, "See Leftovers in", "crm help guide/data", item=volume.resource)
+            yield Obstacle(Unmet.BAD_SETTING, cause, "See Leftovers in", "crm help guide/data", item=volume.resource)
             continue
         needed = [records.resource_file(volume), *([Path(volume.disk)] if record.stage == records.Stage.MADE else [])]
         for path in (each for each in needed if not each.exists()):
             cause = f"the volume {volume.name} needs {path}, which is missing"
             remedy = f"crm data replace {volume.name} {os.uname().nodename}"
-            yield Condition(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
+            yield Obstacle(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
         for node, address in volume.addresses.items():
             if ports.is_filtered(address, volume.port):
                 cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
-                yield Condition(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
+                yield Obstacle(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
         for unit in (each for each in record.units if not records.guard_file(each).exists()):
             cause = f"{unit} can start without its data, because {records.guard_file(unit)} is missing"
-            yield Condition(Unmet.BAD_SETTING, cause, "To write it", f"crm protect {unit}", item=unit)
+            yield Obstacle(Unmet.BAD_SETTING, cause, "To write it", f"crm protect {unit}", item=unit)
 
 
 def next_kernel() -> str:
@@ -106,7 +104,7 @@ def _problems() -> Iterator[str]:
         return
     try:
         need(_PROGRAMS)
-    except Obstacle as error:
+    except StepError as error:
         yield str(error)
     remedy = "install the package with that module (Ubuntu: linux-modules-extra; RHEL: kmod-drbd9x of ELRepo)"
     if (major := disks.module_version()) is None:

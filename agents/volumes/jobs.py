@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from agents import durable
-from agents.preparation.job import Obstacle
+from agents.host import StepError
 from agents.secrecy import covered
 from agents.volumes import records
 from agents.volumes.facts import Progress
@@ -88,7 +88,7 @@ def _be_job(name: str, begun: Progress, work: Callable[[Tell], object], lock: IO
 
     try:
         work(tell)
-    except (OSError, ValueError, Obstacle) as error:
+    except (OSError, ValueError, StepError) as error:
         # drbdadm quotes the command that has failed, with the secret.
         _publish(name, replace(begun, ended=True, error=covered(str(error)) or type(error).__name__))
     else:

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from agents import syscalls
-from agents.preparation.job import Obstacle
+from agents.host import StepError
 
 Table = Mapping[str, Mapping[str, int]]
 """The ids of "users" and of "groups", by name."""
@@ -75,7 +75,7 @@ def swaps(stored: Mapping[str, int], local: Mapping[str, int]) -> dict[int, int]
     """Return the local id for each stored id that has to change. No two get the same."""
     wanted = {number: local[name] for name, number in stored.items() if name in local}
     if len(set(wanted.values())) < len(wanted):
-        raise Obstacle(f"some of the accounts {', '.join(stored)} share an id on this node, but not on the other")
+        raise StepError(f"some of the accounts {', '.join(stored)} share an id on this node, but not on the other")
     displaced, vacant = sorted(set(wanted.values()) - set(wanted)), sorted(set(wanted) - set(wanted.values()))
     return {old: new for old, new in (wanted | dict(zip(displaced, vacant, strict=True))).items() if old != new}
 
@@ -109,7 +109,7 @@ def remount(point: Path, table: Table) -> None:
         holder = ("unshare", "--user", "sh", "-c", "echo; read _")
         child = stack.enter_context(subprocess.Popen(holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         if not (child.stdout and child.stdout.readline()):
-            raise Obstacle("users have other ids on this node, and it permits no user namespace to map them")
+            raise StepError("users have other ids on this node, and it permits no user namespace to map them")
         Path(f"/proc/{child.pid}/uid_map").write_text(id_map(users), encoding="ascii")
         Path(f"/proc/{child.pid}/gid_map").write_text(id_map(groups), encoding="ascii")
         namespace = stack.enter_context(Path(f"/proc/{child.pid}/ns/user").open("rb"))

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
+from agents.host import StepError, run
 
 LISTEN_S: Final = 120
 CONNECT_S: Final = 5
@@ -71,7 +70,7 @@ def reached(addresses: Sequence[str], port: int) -> list[str]:
 def is_filtered(address: str, port: int) -> bool:
     """Return whether a firewall lets only the present connection of DRBD pass. A connected DRBD does not listen."""
     peer = f"[{address}]" if ":" in address else address
-    with suppress(OSError, Obstacle):
+    with suppress(OSError, StepError):
         if run("ss", "-Htn", "state", "established", f"dst {peer} and ( sport = :{port} or dport = :{port} )"):
             try:
                 socket.create_connection((address, port), CONNECT_S).close()

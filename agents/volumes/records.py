@@ -9,8 +9,8 @@ from enum import StrEnum
 from pathlib import Path
 
 from agents import durable
-from agents.application.facts import known
-from agents.preparation.job import Obstacle
+from agents.host import StepError
+from agents.step_values import known
 from agents.volumes import facts
 from agents.volumes.facts import Volume
 
@@ -55,7 +55,7 @@ def find(name: str) -> Record | None:
 
 def need(name: str) -> Record:
     if (record := find(name)) is None:
-        raise Obstacle(f"it has no record of the volume {name} in {HOME}")
+        raise StepError(f"it has no record of the volume {name} in {HOME}")
     return record
 
 

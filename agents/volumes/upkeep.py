@@ -14,8 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.drbd_events import Events
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
+from agents.host import StepError, run
 from agents.volumes import content, disks, mounts, records
 from agents.volumes.facts import Gauge, Order, Room, Volume, with_metadata
 from agents.volumes.jobs import Tell
@@ -54,7 +53,7 @@ def grow(order: Order, _: Tell) -> None:
     deadline = time.monotonic() + RESIZE_S
     while with_metadata(_device_bytes(volume)) < order.size_bytes:
         if time.monotonic() > deadline:
-            raise Obstacle("DRBD has not taken the new size; dmesg says why")
+            raise StepError("DRBD has not taken the new size; dmesg says why")
         time.sleep(_LOOK_AGAIN_S)
     run("resize2fs", volume.device)
 
@@ -68,7 +67,7 @@ def compare(order: Order, tell: Tell) -> None:
         tell("compared", int(_device_bytes(volume) * _compared_percent(volume) / 100))
         time.sleep(_LOOK_AGAIN_S)
     if flow != "Established":
-        raise Obstacle("the connection has ended during the comparison")
+        raise StepError("the connection has ended during the comparison")
 
 
 def connect(order: Order) -> None:
@@ -82,14 +81,14 @@ def reconnect(order: Order, *options: str) -> None:
     """Connect anew. DRBD then sends the blocks that are out of sync."""
     volume = records.need(order.name).volume
     if _state(volume).is_primary:
-        raise Obstacle(f"it serves the volume {order.name}, so it keeps its data")
-    with suppress(Obstacle):  # DRBD may have given up the connection.
+        raise StepError(f"it serves the volume {order.name}, so it keeps its data")
+    with suppress(StepError):  # DRBD may have given up the connection.
         run("drbdadm", "disconnect", volume.resource)
     run("drbdadm", "connect", *options, volume.resource)
 
 
 def _events(volume: Volume) -> str:
-    with suppress(OSError, Obstacle):
+    with suppress(OSError, StepError):
         return run("drbdsetup", "events2", "--now", "--statistics", volume.resource)
     return ""
 
@@ -118,7 +117,7 @@ def _device_bytes(volume: Volume) -> int:
 
 
 def _spare_bytes(volume: Volume) -> int:
-    with suppress(OSError, Obstacle):
+    with suppress(OSError, StepError):
         if volume.room == Room.LVM:
             return int(run("vgs", "--noheadings", "--units=b", "--nosuffix", "--options", "vg_free", volume.place))
         if volume.room == Room.FILE:

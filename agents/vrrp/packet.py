@@ -7,7 +7,8 @@ import struct
 from dataclasses import dataclass
 from typing import Final
 
-from agents.vrrp.settings import Address, Instance
+from agents.local_addresses import Address
+from agents.vrrp.settings import Instance
 
 PROTOCOL: Final = 112
 HOPS: Final = 255

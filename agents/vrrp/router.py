@@ -18,8 +18,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from agents.local_addresses import Address
 from agents.vrrp.packet import Advert
-from agents.vrrp.settings import OWNER, Address, Instance
+from agents.vrrp.settings import OWNER, Instance
 
 GROUP_START_MS: Final = 2000
 """How long a router with only some of its addresses waits for the rest before it advertises."""

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import ip_address
 from typing import Final
 
-Address = IPv4Address | IPv6Address
+from agents.local_addresses import Address, plain
+
 OWNER: Final = 255
 """Priority of a node that owns the address (RFC 9568). Weights and `nopreempt` have no effect on it."""
 FAULT: Final = "fault"
@@ -110,11 +111,6 @@ def read_addresses(text: str) -> tuple[Address, ...]:
 def scoped(address: Address, nic: str) -> Address:
     """Return a link-local address of IPv6 with its interface, as `fe80::1%eth0`. Each link may have the same one."""
     return ip_address(f"{plain(address)}%{nic}") if nic and address.version == 6 and address.is_link_local else address
-
-
-def plain(address: Address) -> Address:
-    """Return an address without its interface."""
-    return ip_address(address.packed)
 
 
 def read_track(word: str) -> Track:

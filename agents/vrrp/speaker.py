@@ -17,12 +17,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NoReturn
 
-from agents import garp
+from agents import garp, local_addresses
+from agents.local_addresses import Address, plain
 from agents.sdk.agent import cluster_tool
 from agents.vrrp import machine
 from agents.vrrp.packet import Rejected
 from agents.vrrp.router import Advertise, Effect, Facts, Router, State
-from agents.vrrp.settings import Address, Instance, Track, plain, weight_of
+from agents.vrrp.settings import Instance, Track, weight_of
 from agents.vrrp.wire import Wire
 
 LOOK_MS: Final = 50
@@ -85,7 +86,7 @@ class Speaker:
         plan = self._plan
         if now_ms >= self._survey_ms:
             self._survey(now_ms)
-        self._keepalived = machine.keepalived(self._keepalived)
+        self._keepalived = local_addresses.keepalived(self._keepalived)
         known: dict[str, str] = {}
         with suppress(OSError, ValueError):
             known = json.loads((plan.run_dir / "attributes.json").read_bytes())
@@ -103,8 +104,8 @@ class Speaker:
         self._attribute.keep(self._router.state, known.get(plan.attribute), has_any, now_ms)
 
     def _read_kernel(self) -> None:
-        present = machine.addresses()
-        self._held = machine.held(self._plan.addresses, present)
+        present = local_addresses.addresses()
+        self._held = local_addresses.held(self._plan.addresses, present)
         for instance in self._plan.instances:
             try:
                 self._connect(instance, present)
@@ -116,7 +117,7 @@ class Speaker:
 
     def _survey(self, now_ms: int) -> None:
         self._read_kernel()
-        self._keepalived = machine.keepalived()
+        self._keepalived = local_addresses.keepalived()
         if self._attribute.was_set:
             self._survey_ms = now_ms + SURVEY_MS
             with suppress(OSError):

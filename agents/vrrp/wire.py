@@ -8,8 +8,9 @@ import sys
 from ipaddress import ip_address
 from typing import Final
 
+from agents.local_addresses import Address
 from agents.vrrp import packet
-from agents.vrrp.settings import Address, Instance
+from agents.vrrp.settings import Instance
 
 _IP_PKTINFO: Final = 8
 _NETWORK_CONTROL: Final = 0xC0

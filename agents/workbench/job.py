@@ -21,7 +21,8 @@ from pathlib import Path
 from typing import Final
 
 from agents import known
-from agents.paths import HERE, AgentPaths
+from agents.code_root import CODE_ROOT
+from agents.paths import AgentPaths
 from agents.types import AgentId, Standard
 from agents.workbench import isolation, lint
 from agents.workbench.bench import Bench
@@ -31,7 +32,7 @@ from agents.workbench.report import Finding
 from agents.workbench.trial import Trial
 from agents.workbench.wording import NEEDS_CLUSTER, rest_not_tried, skipped
 
-_SERVE: Final = f"import sys; sys.path.insert(0, {str(HERE.parent)!r}); from agents.workbench.job import serve; serve()"
+_SERVE: Final = f"import sys; sys.path.insert(0, {str(CODE_ROOT)!r}); from agents.workbench.job import serve; serve()"
 _WITH_KEEPERS: Final = (known.POSTGRESQL, known.MARIADB, known.FOLDERS)
 """Agents whose keepers talk to the daemon. The test only imitates the cluster's commands."""
 _ENGINES: Final = re.compile(r"\b(?:podman|runc|crun|lxc-start)\b")

@@ -55,8 +55,8 @@ from crm.daemon.clock import epoch_ms, epoch_s, now_ms
 from crm.daemon.controlling import Controlling, controller_settings
 from crm.daemon.deciding import Deciding
 from crm.daemon.executing import Executing, ExecutorHost
-from crm.daemon.fencing.host import NodeHost
 from crm.daemon.fencing.requests import Fencing
+from crm.daemon.fencing_host import NodeHost
 from crm.daemon.group import Group, Observation, Topic
 from crm.daemon.journal import Journal
 from crm.daemon.member_facts import MemberFacts

@@ -35,7 +35,7 @@ from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.tasks import Tasks
 from crm.remote.link import effects, events, frames
 from crm.remote.link.connection import TRY_MS, Connection, State
-from crm.remote.link.events import Obstacle
+from crm.remote.link.events import ConnectFailure
 from crm.remote.link.silence import SILENT, next_frame
 from messaging.errors import InvariantBroken
 
@@ -268,11 +268,11 @@ class Remotes:
         try:
             event = await self._take(line, attempt, resume=wanted.resume)
         except frames.NotServing as error:
-            event = self._failure(line, Obstacle.NOT_SERVING, str(error))
+            event = self._failure(line, ConnectFailure.NOT_SERVING, str(error))
         except OSError as error:
-            event = self._failure(line, Obstacle.SILENT, str(error))
+            event = self._failure(line, ConnectFailure.SILENT, str(error))
         except Exception as error:  # A wrong address or a damaged answer must not end the crm.
-            event = self._failure(line, Obstacle.REFUSED, repr(error))
+            event = self._failure(line, ConnectFailure.REFUSED, repr(error))
         if event is not None and line.attempt == attempt:
             self._handle(line, event)
         while line.attempt == attempt and (stream := line.stream) is not None:
@@ -295,12 +295,12 @@ class Remotes:
             return None
         if first is None or first.get("do") != "taken":
             reason = stream.problem if first is None else str(first.get("reason"))
-            return self._failure(line, Obstacle.REFUSED, f"{name} does not take this member: {reason}")
+            return self._failure(line, ConnectFailure.REFUSED, f"{name} does not take this member: {reason}")
         line.knows_looks = bool(first.get("looks"))
         self._tell_resources(line)
         return _told(first)
 
-    def _failure(self, line: Line, obstacle: Obstacle, problem: str) -> events.AttemptFailed:
+    def _failure(self, line: Line, obstacle: ConnectFailure, problem: str) -> events.AttemptFailed:
         cib, name = self._node.cib, line.core.name
         configured, in_use = name in cib.inventory.remote_nodes, remote.is_up(cib.document, name)
         return events.AttemptFailed(obstacle, problem, configured, in_use)

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents import weight
-from crm.warm.client import SOCKET
+from agents.socket_names import FORKSERVER_SOCKET
 
 QUICK_S: Final = 2.0
 """Time in seconds; a process that ends sooner has failed."""
@@ -31,7 +31,7 @@ _log = logging.getLogger("vigil.warm")
 
 async def serve(run_dir: Path) -> None:
     """Start a process for commands whenever a client connects."""
-    path = run_dir / SOCKET
+    path = run_dir / FORKSERVER_SOCKET
     try:
         listener = _listen(path)
     except OSError as error:

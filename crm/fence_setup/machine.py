@@ -15,13 +15,13 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from agents.conditions.obstacle import Obstacle, Unmet
 from agents.paths import AgentPaths, first_existing
 from agents.step_program import serve
 from crm.fence_setup.ways import WAYS
 from fencing.poison import disk as pills
 from fencing.poison import settings, times
 from fencing.poison.command import DEFAULT_WATCHDOG
+from fencing.poison.settings import WATCHER
 from messaging import watchdog
 from messaging.config import MessagingConfig, load_resolved
 from messaging.devices import why_unfit
@@ -35,7 +35,6 @@ DISK_BYTES: Final = 4 << 20
 CONNECT_S: Final = 5.0
 REFUSAL_S: Final = 0.5
 """Time to wait for the arbiter's refusal. With TLS 1.3 it comes after the handshake."""
-WATCHER: Final = "vigil-sbd.service"
 SOFTDOG: Final = "/etc/systemd/system/{}.d/softdog.conf"
 DRIVER: Final = "/etc/systemd/system/{}.d/watchdog-driver.conf"
 Job = Mapping[str, Any]
@@ -74,15 +73,6 @@ def look(config: MessagingConfig, job: Job) -> dict[str, Any]:
         "ignores_quorum": rules.ignore or not breaker.master_wins,
         "corosync": config.corosync,
     }
-
-
-def lasting() -> list[Obstacle]:
-    """Return what the step `watch` has arranged, and what the next boot would lack."""
-    in_use = settings.read().get("SBD_DEVICE") and Path("/run/systemd/system").is_dir()
-    if in_use and not _failure("systemctl", "is-active", WATCHER) and _failure("systemctl", "is-enabled", WATCHER):
-        cause = f"{WATCHER} does not start at boot, so this node would then obey no poison pill"
-        return [Obstacle(Unmet.BAD_SETTING, cause, "Enable it", f"systemctl enable {WATCHER}", item=WATCHER)]
-    return []
 
 
 def _watchdog_problem(device: str) -> str:

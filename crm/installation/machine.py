@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from agents.code_root import CODE_ROOT
 from agents.paths import SYSTEM_PATH
 from crm.installation import layout, placing
 from crm.installation.layout import Installation
@@ -31,7 +32,7 @@ HIDDEN: Final = ("/root", "/home", "/run", "/tmp", "/var/tmp")
 
 
 def this_installation() -> Installation:
-    modules = Path(__file__).resolve().parents[2]
+    modules = CODE_ROOT
     checkout = modules / "install"
     data = checkout if (checkout / "scripts").is_dir() else Path(sysconfig.get_path("data"), "share/vigil")
     return Installation(Path(sys.executable).parent, modules, data)

@@ -19,9 +19,10 @@ from typing import Final
 from lxml import etree
 
 from agents.durations import milliseconds
+from agents.local_addresses import Address, plain
 from agents.vrrp import settings
 from agents.vrrp.router import State, effective_priority
-from agents.vrrp.settings import Address, Instance, Track, plain, scoped
+from agents.vrrp.settings import Instance, Track, scoped
 from crm.cib import states
 from crm.cib.settings import Reader
 from crm.keepalived import dump, speakers

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
 
-from agents.vrrp.settings import Address
+from agents.local_addresses import Address
 
 MASTER, BACKUP, FAULT = "MASTER", "BACKUP", "FAULT"
 TOPOLOGY: Final = "VRRP Topology"

@@ -1,4 +1,4 @@
-"""Asks, ends and starts keepalived on this machine. The functions raise Obstacle or OSError.
+"""Asks, ends and starts keepalived on this machine. The functions raise StepError or OSError.
 
 A keepalived that stops in order removes its addresses, resigns, and runs `notify_stop`. So it is killed, and the
 speaker continues before the other routers miss an advertisement. A drop-in then keeps its unit from starting, whether
@@ -18,19 +18,17 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents import garp
+from agents import garp, local_addresses
+from agents.host import StepError, run
+from agents.local_addresses import Address
 from agents.paths import AgentPaths
-from agents.preparation.job import Obstacle
-from agents.preparation.machine import run
-from agents.vrrp import machine
-from agents.vrrp.settings import Address
 from crm.keepalived import dump
 
 ANSWER_S: Final = 10.0
 LOOK_S: Final = 0.1
 IPV4_SETTINGS: Final = Path("/proc/sys/net/ipv4/conf")
 UNIT: Final = "keepalived.service"
-DROP_IN: Final = machine.DROP_IN
+DROP_IN: Final = local_addresses.DROP_IN
 DROP_IN_TEXT: Final = f"""\
 # Vigil has the addresses now. To go back:  crm takeover back
 [Unit]
@@ -46,7 +44,7 @@ KillMode=process
 def strangers() -> list[int]:
     """Return the processes of keepalived that its unit has not started."""
     found = []
-    for pid in machine.keepalived():
+    for pid in local_addresses.keepalived():
         with suppress(OSError):
             if f"/{UNIT}".encode() not in Path(f"/proc/{pid}/cgroup").read_bytes():
                 found.append(pid)
@@ -70,18 +68,18 @@ def ask() -> dump.Running:
             try:
                 return dump.read(text)
             except ValueError as error:
-                raise Obstacle(f"its keepalived.data cannot be read: {error}") from None
+                raise StepError(f"its keepalived.data cannot be read: {error}") from None
         last = now
-    raise Obstacle(f"it has not written /tmp/keepalived.data within {ANSWER_S:.0f} s of the signal USR1")
+    raise StepError(f"it has not written /tmp/keepalived.data within {ANSWER_S:.0f} s of the signal USR1")
 
 
 def _parent() -> int:
-    processes = machine.keepalived()
+    processes = local_addresses.keepalived()
     for pid in processes:
         with suppress(OSError):
             if int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1]) not in processes:
                 return pid
-    raise Obstacle("it has ended")
+    raise StepError("it has ended")
 
 
 def _dumps(pid: int) -> dict[Path, tuple[int, str]]:
@@ -115,7 +113,7 @@ def _decides() -> Path:
 def kill(macs: Mapping[tuple[str, str], Collection[Address]], table: str = dump.USUAL_TABLE) -> None:
     """End keepalived, and leave its addresses. The drop-in has to be there. `macs`: those of `use_vmac`."""
     run("systemctl", "daemon-reload")
-    processes = machine.keepalived()
+    processes = local_addresses.keepalived()
     # All are frozen first. Otherwise the parent would replace a child, or a child would stop in order.
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in processes:
@@ -125,13 +123,13 @@ def kill(macs: Mapping[tuple[str, str], Collection[Address]], table: str = dump.
     adopt_interfaces(macs)
     tables = [("nft", "delete", "table", family, table) for family in ("ip", "ip6")]
     for command in (("systemctl", "stop", UNIT), ("systemctl", "reset-failed", UNIT), *tables):
-        with suppress(Obstacle, FileNotFoundError):  # There may be no such unit, table or program.
+        with suppress(StepError, FileNotFoundError):  # There may be no such unit, table or program.
             run(*command)
 
 
 def adopt_interfaces(macs: Mapping[tuple[str, str], Collection[Address]]) -> None:
     """Make the interfaces of `use_vmac` like those of ocf:vigil:IPaddr. `macs`: by parent and hardware address."""
-    present = machine.addresses()
+    present = local_addresses.addresses()
     for link in json.loads(run("ip", "-json", "link", "show", "type", "macvlan") or "[]"):
         addresses = macs.get((link.get("link"), link.get("address")), ())
         if addresses:
@@ -153,14 +151,14 @@ def _separate(virtual: str, parent: str, *, has_ipv4: bool) -> None:
     with suppress(OSError):  # The parent may be down.
         index = socket.if_nametoindex(parent)
         # Further addresses may be those of a real server, which must stay silent. Neighbours soon ask for them again.
-        if own := next((each for at, each in machine.addresses() if at == index and each.version == 4), None):
+        if own := next((each for at, each in local_addresses.addresses() if at == index and each.version == 4), None):
             garp.announce_ipv4(parent, str(own))
 
 
 def check_startable() -> None:
     state = run("systemctl", "show", "--property=LoadState", "--value", UNIT)
     if state != "loaded":
-        raise Obstacle(f"{UNIT} is {state}; install or unmask it first")
+        raise StepError(f"{UNIT} is {state}; install or unmask it first")
 
 
 def allow() -> None:

@@ -8,8 +8,9 @@ from ipaddress import ip_address
 from lxml import etree
 
 from agents import address_list
+from agents.local_addresses import Address
 from agents.vrrp.router import BESIDE_KEEPALIVED, State
-from agents.vrrp.settings import Address, scoped
+from agents.vrrp.settings import scoped
 from crm.cib.settings import Reader
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse

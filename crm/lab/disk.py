@@ -25,6 +25,8 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from agents.code_root import CODE_ROOT
+
 SIZE = 64 << 30
 """Size of the disk in bytes. The file only takes the space of its contents."""
 KEPT = Path("/run/lab-host")
@@ -88,7 +90,7 @@ def in_memory(folder: Path) -> None:
 def programs() -> list[Path]:
     """Return the folders of Vigil and of its Python, unless that is the system's."""
     pythons = sorted({sys.prefix, sys.base_prefix} - {"/usr", "/usr/local"})
-    return [Path(__file__).resolve().parents[2], *(Path(each).resolve() for each in pythons)]
+    return [CODE_ROOT, *(Path(each).resolve() for each in pythons)]
 
 
 def closed_on_the_way(path: Path) -> list[Path]:

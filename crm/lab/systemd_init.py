@@ -20,10 +20,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
+from agents.code_root import CODE_ROOT
 from crm.lab.disk import mount
 
 SYSTEMD = (Path("/lib/systemd/systemd"), Path("/usr/lib/systemd/systemd"))
-UNIT = Path(__file__).resolve().parents[1] / "daemon" / "vigild.service"
+UNIT = CODE_ROOT / "crm/daemon/vigild.service"
 UNITS = Path("/run/systemd/system")
 OFF = (
     *("systemd-udevd.service", "systemd-udev-trigger.service", "systemd-logind.service", "getty.target"),

@@ -11,9 +11,9 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
+from agents.code_root import CODE_ROOT
 from crm.manual import sections
 
-CHECKOUT: Final = Path(__file__).resolve().parents[2]
 CONTENTS: Final = "README"
 FINDINGS: Final = "guide/troubleshooting"
 """The page that has a section `### CODE` for each finding."""
@@ -31,7 +31,7 @@ class Topic:
 
 
 def _folder() -> Path:
-    return _PACKAGED if _PACKAGED.is_dir() else CHECKOUT / "docs"
+    return _PACKAGED if _PACKAGED.is_dir() else CODE_ROOT / "docs"
 
 
 def page_file(name: str) -> Path:

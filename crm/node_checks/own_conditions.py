@@ -17,8 +17,7 @@ from agents.volumes import host as volumes
 from crm.api.client import Client, socket_path
 from crm.cib import claims, xml
 from crm.cib.settings import Reader
-from crm.fence_setup import machine
-from crm.node_checks import drbd_handlers, processes, usable
+from crm.node_checks import drbd_handlers, poison_watcher, processes, usable
 from crm.verbs import callers, fencing, secrets
 from crm.verbs.target import read
 from crm.verbs.this_node import node_paths
@@ -60,7 +59,7 @@ def of_node(target: Target, run_dir: str | None, program: str = "crm") -> Iterat
         yield Obstacle(Unmet.BAD_SETTING, text, "It needs no restart: crm help recipes/drbd")
     settings = Reader(cib)
     yield from volumes.lasting({claims.first(settings, each, Kind.DRBD_RESOURCE) for each in cib.iter("primitive")})
-    yield from machine.lasting()
+    yield from poison_watcher.lasting()
 
 
 def of_fencing(target: Target) -> list[Obstacle]:

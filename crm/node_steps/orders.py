@@ -56,7 +56,7 @@ def of_discovery(call: Call) -> Values:
 
 
 def _with_units(order: Values) -> Values:
-    from agents.application.facts import UNIT_NAME
+    from agents.step_values import UNIT_NAME
 
     for name in order["units"]:
         if not UNIT_NAME.fullmatch(name):

@@ -8,8 +8,8 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from agents.application.facts import UNIT_NAME
 from agents.health_check import url_of
+from agents.step_values import UNIT_NAME
 from agents.systemd import unit_name
 from crm.cib.values import ID
 from crm.protect.folders.wish import FolderWish

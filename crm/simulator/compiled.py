@@ -18,6 +18,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from agents.code_root import CODE_ROOT
+
 PACKAGES = ("agents", "crm", "fencing", "messaging")
 COMPILED = (
     *(
@@ -87,7 +89,7 @@ def main() -> int:
     if len(sys.argv) != 2 or sys.argv[1].startswith("-") or Path(sys.argv[1]).exists():
         sys.stderr.write("usage: python -m crm.simulator.compiled FOLDER, where FOLDER does not exist yet\n")
         return 2
-    return build(Path(__file__).resolve().parents[2], Path(sys.argv[1]))
+    return build(CODE_ROOT, Path(sys.argv[1]))
 
 
 if __name__ == "__main__":

@@ -18,6 +18,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from agents.code_root import CODE_ROOT
 from crm.warm.commands import COMMANDS
 
 COMPILERS = ("cc", "gcc", "clang")
@@ -35,7 +36,7 @@ def build(into: Path, python: str, commands: Sequence[str]) -> tuple[str, ...]:
     if client := _compiled(Path(__file__).with_name("client.c")):
         files = {START: os.fsencode(f"#!{python}\n{_SCRIPT}"), **dict.fromkeys(commands, client)}
     for name, source in OF_AGENTS.items():
-        if program := _compiled(Path(__file__).parents[2] / source):
+        if program := _compiled(CODE_ROOT / source):
             files[name] = program
     for name, content in files.items():
         fresh = into / f".{name}.new"

@@ -8,7 +8,7 @@ If there is no warm process, or if it refuses the request, the command runs in t
 other users and installations, and interactive commands. This is decided before the command begins: the warm process
 waits until the client sends `G`. So no command runs twice.
 
-`client.c` does the same without starting Python. This module only imports modules that the interpreter loads anyway.
+`client.c` does the same without starting Python. This module imports nothing that takes time to load.
 
     request   b"VIGIL1" and the length (4 bytes) with four file descriptors: working directory and standard streams;
               then strings that end with NUL: installation, umask, number of words, words, environment
@@ -26,12 +26,13 @@ import _socket
 import os
 import sys
 
+from agents.socket_names import FORKSERVER_SOCKET
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Final, NoReturn
 
 MAGIC: Final = b"VIGIL1"
-SOCKET: Final = "warm.sock"
 PASSED_ON: Final = ("SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGCONT")
 ANSWER_BYTES: Final = 5
 STREAMS: Final = 3
@@ -57,7 +58,7 @@ def socket_path() -> str:
     """Return the path of the warm process's socket, in the run folder of the daemon that the command would use."""
     folder, name = os.path.split(os.path.dirname(sys.argv[0]))  # noqa: PTH120
     called_from = folder if name == "commands" else ""
-    return f"{os.environ.get('VIGIL_RUN_DIR') or called_from or '/run/vigil'}/{SOCKET}"
+    return f"{os.environ.get('VIGIL_RUN_DIR') or called_from or '/run/vigil'}/{FORKSERVER_SOCKET}"
 
 
 def request_of(words: list[str]) -> bytes:

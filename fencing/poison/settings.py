@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+WATCHER: Final = "vigil-sbd.service"
 FILES: Final = ("/etc/default/sbd", "/etc/sysconfig/sbd")
 CONFIGURATION: Final = "/etc/vigil/vigil.toml"
 NAMES: Final = ("SBD_DEVICE", "SBD_WATCHDOG_DEV", "SBD_WATCHDOG_TIMEOUT", "SBD_STARTMODE")

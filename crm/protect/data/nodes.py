@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
-from agents.application.facts import known
+from agents.step_values import known
 from agents.volumes.facts import Gauge, Host, Order, Progress
 from crm.api import errors
 from crm.api.errors import ApiError

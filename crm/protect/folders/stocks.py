@@ -6,9 +6,9 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from agents.application.facts import known
 from agents.folders.scope import Scope
 from agents.folders.survey import Content, Stock
+from agents.step_values import known
 from crm.protect import nodes
 from crm.verbs.replication import size_text
 

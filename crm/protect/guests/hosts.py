@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from agents.application.facts import known
 from agents.guests.facts import Copy, Fitness, Order
+from agents.step_values import known
 from crm.protect import nodes
 
 if TYPE_CHECKING:

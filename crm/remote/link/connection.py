@@ -44,10 +44,10 @@ from crm.remote.link.effects import (
 from crm.remote.link.events import (
     AttemptFailed,
     Closed,
+    ConnectFailure,
     Event,
     Joined,
     Monitor,
-    Obstacle,
     Ordered,
     Probe,
     Reported,
@@ -169,9 +169,9 @@ class Connection:
         return [Connect(resume=True)]
 
     def _retry_resume(self, event: AttemptFailed, now_ms: int) -> list[Effect]:
-        if event.obstacle is Obstacle.NOT_SERVING or (self._may_be_paused and not self._stop_waits):
+        if event.obstacle is ConnectFailure.NOT_SERVING or (self._may_be_paused and not self._stop_waits):
             self._heard_ms = now_ms
-        if event.obstacle is not Obstacle.REFUSED and now_ms < min(self._until_ms, self._heard_ms + SILENT_MS):
+        if event.obstacle is not ConnectFailure.REFUSED and now_ms < min(self._until_ms, self._heard_ms + SILENT_MS):
             return [Connect(resume=True, after_ms=PAUSE_MS)]
         return [*self._lose(event.problem), *self._answer_check(), Lost(event.problem)]
 

@@ -10,7 +10,7 @@ from crm.controller.messages import Order
 from crm.controller.types import OperationReport
 
 
-class Obstacle(StrEnum):
+class ConnectFailure(StrEnum):
     """Why an attempt to connect has failed."""
 
     SILENT = "the machine does not answer"
@@ -66,7 +66,7 @@ class Joined:
 class AttemptFailed:
     """An attempt to connect has failed."""
 
-    obstacle: Obstacle
+    obstacle: ConnectFailure
     problem: str
     configured: bool
     """Whether the configuration still has the remote node."""

@@ -30,7 +30,7 @@ KEEPALIVED_CONF: Final = Path("/etc/keepalived/keepalived.conf")
 @contextmanager
 def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
     """Add the command that continues a step to its error message, if it fails or is interrupted."""
-    from agents.preparation.job import Obstacle
+    from agents.host import StepError
 
     command = shlex.join(["crm", "takeover", step, *map(str, options)])
     try:
@@ -39,7 +39,7 @@ def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
         raise ShellError(
             "interrupted; the services run on", (f"to go on:  {command}", "to go back:  crm takeover back")
         ) from None
-    except Obstacle as error:
+    except StepError as error:
         raise ShellError(str(error), (f"to go on when this is fixed:  {command}",)) from None
     except ShellError as error:
         raise ShellError(error.message, (*error.items, f"to go on when this is fixed:  {command}")) from None

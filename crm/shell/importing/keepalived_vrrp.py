@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from typing import Final
 
+from agents import local_addresses
 from agents.vrrp import settings
 from agents.vrrp.router import BANNED, PREFERRED
 from crm.keepalived.folder import ChangeOver
@@ -165,7 +166,7 @@ class Speakers:
             "version": {each.version for each in read},
             "auth_pass": {each.password for each in read},
             "advert_int": {each.interval_ms for each in read if each.version == 2},
-            "virtual_ipaddress": {frozenset(map(settings.plain, each.addresses)) for each in read},
+            "virtual_ipaddress": {frozenset(map(local_addresses.plain, each.addresses)) for each in read},
         }
         self.doubts += [
             f"{instance.block.place}: {keyword} of {instance.name} differs between the nodes, so each may be master"

@@ -17,12 +17,13 @@ from typing import Final
 
 from lxml import etree
 
+from agents import local_addresses
 from agents.conditions import holders
+from agents.host import StepError
+from agents.local_addresses import Address
 from agents.paths import AgentPaths
-from agents.preparation.job import Obstacle
 from agents.vrrp import listener, machine, settings
 from agents.vrrp.router import BANNED, BESIDE_KEEPALIVED
-from agents.vrrp.settings import Address
 from crm import config as configuration
 from crm.cib import first, schema, xml
 from crm.cib.settings import Reader
@@ -89,7 +90,10 @@ class _Import:
 
     def held(self, node: str) -> list[str]:
         """Return the imported addresses that this machine has."""
-        return [str(each) for each in machine.held(speakers.addresses(self.cib, node).values(), machine.addresses())]
+        return [
+            str(each)
+            for each in local_addresses.held(speakers.addresses(self.cib, node).values(), local_addresses.addresses())
+        ]
 
 
 def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
@@ -107,12 +111,12 @@ def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
         first.save_document(CibStore(store), made.cib)
     # On a node that has changed already, Vigil has proven itself. A keepalived that has returned there just ends.
     has_changed = process.DROP_IN.exists()
-    if machine.keepalived() and not has_changed:
+    if local_addresses.keepalived() and not has_changed:
         process.let_decide(each.ip for each in speakers.placed(made.cib, node).values())
     service.register()
     daemons.bring_up(shell, CONFIG)
     agreed: list[Verdict] = []
-    if machine.keepalived() or not has_changed:
+    if local_addresses.keepalived() or not has_changed:
         _await_speakers(shell, made, node)
         running, _ = _ask(agreement.units(made.cib, node))
         agreed = [] if has_changed else _agree(shell, made, config)
@@ -159,9 +163,11 @@ def _told_states(made: _Import, node: str, running: dump.Running | None) -> list
 def _ask(units: Sequence[Unit]) -> tuple[dump.Running | None, list[str]]:
     """Return what keepalived does, or else why that is unknown. Neither is there without keepalived or VRRP."""
     try:
-        return process.ask() if units and machine.keepalived() else None, []
-    except (Obstacle, OSError) as error:
-        return None, [f"keepalived's states and checks are unknown, because {error}"] if machine.keepalived() else []
+        return process.ask() if units and local_addresses.keepalived() else None, []
+    except (StepError, OSError) as error:
+        return None, [
+            f"keepalived's states and checks are unknown, because {error}"
+        ] if local_addresses.keepalived() else []
 
 
 def _follow(units: Sequence[Unit], running: dump.Running | None) -> None:
@@ -175,10 +181,10 @@ def _follow(units: Sequence[Unit], running: dump.Running | None) -> None:
 
 
 def _verdicts(shell: Shell, node: str) -> list[Verdict]:
-    cib, present = shell.live.query_cib(), machine.addresses()
+    cib, present = shell.live.query_cib(), local_addresses.addresses()
 
     def is_present(member: Address | str) -> bool:
-        return Path(member).exists() if isinstance(member, str) else bool(machine.held((member,), present))
+        return Path(member).exists() if isinstance(member, str) else bool(local_addresses.held((member,), present))
 
     return agreement.verdicts(cib, node, is_present)
 
@@ -278,7 +284,7 @@ def _rivals(made: _Import, node: str) -> list[str]:
 
 def runs_alone(shell: Shell) -> bool:
     """Return whether this machine runs keepalived, and not Vigil."""
-    return bool(machine.keepalived()) and not daemons.are_started(shell.run_dir)
+    return bool(local_addresses.keepalived()) and not daemons.are_started(shell.run_dir)
 
 
 def back(shell: Shell) -> None:
@@ -305,7 +311,7 @@ def back(shell: Shell) -> None:
 def _start_keepalived(shell: Shell, config: configuration.Config) -> None:
     try:
         process.start()
-    except Obstacle as error:
+    except StepError as error:
         _block_keepalived()
         service.register()
         daemons.bring_up(shell, CONFIG)
@@ -336,7 +342,7 @@ def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: li
     if not is_on:
         _configure(shell, speakers.switch_on, made.change)
     with machine.leaving(config.run_dir):
-        if not machine.keepalived() and not _hands_over(shell, made, node):
+        if not local_addresses.keepalived() and not _hands_over(shell, made, node):
             held = ", ".join(made.held(node)) or "over"
             why = f"no other node takes {held}, so clients would wait for keepalived's start and election"
             _accept(shell, [why], f"{node} still runs Vigil, with VRRP on")
@@ -362,7 +368,7 @@ def _check_machine(shell: Shell) -> None:
 
 def _own_name(config: configuration.Config) -> str:
     """Return which node this is. The names come from `router_id`, so the addresses say more than the host's name."""
-    present = {str(address) for _, address in machine.addresses()}
+    present = {str(address) for _, address in local_addresses.addresses()}
     found = [each.name for each in config.nodes if any(end.host in present for end in each.endpoints)]
     return found[0] if len(found) == 1 else setup.own_name([each.name for each in config.nodes])
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from agents import verdict
-from agents.paths import HERE, SHIPPED_OCF
+from agents.paths import AGENTS_DIR, SHIPPED_OCF
 from agents.replicated.actions import SHARE
 from agents.verdict import Verdict
 
@@ -26,7 +26,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     path = tmp_path_factory.mktemp("bin") / "python"
     path.write_text(f"#!/bin/sh\nexit {BY_PYTHON}\n")
     path.chmod(0o755)
-    subprocess.run(["cc", "-o", path.with_name("vigil-ask"), HERE / "ask.c"], check=True)
+    subprocess.run(["cc", "-o", path.with_name("vigil-ask"), AGENTS_DIR / "ask.c"], check=True)
     return path
 
 

@@ -7,9 +7,9 @@ import pwd
 
 import pytest
 
+from agents.host import StepError
 from agents.mariadb.options import Options
 from agents.preparation import machine
-from agents.preparation.job import Obstacle
 from agents.preparation.machine import Server
 from agents.preparation.mariadb import describe_keys
 
@@ -40,7 +40,7 @@ def test_other_plugins_are_named(described):
 def test_a_key_file_that_is_missing_or_that_a_copy_would_replace_is_refused(described, tmp_path):
     with pytest.raises(FileNotFoundError):
         described(file_key_management_filename=tmp_path / "keys")
-    with pytest.raises(Obstacle, match="which a copy replaces"):
+    with pytest.raises(StepError, match="which a copy replaces"):
         described(file_key_management_filename="keys")
 
 

@@ -13,7 +13,7 @@ import pytest
 from test_sdk import Workshop
 from test_sdk_hung_service import lives
 
-from agents.paths import HERE
+from agents.paths import AGENTS_DIR
 from agents.runner import Runner
 from agents.sdk.tracing import MAX_LINES
 from agents.types import AgentId, Operation
@@ -200,7 +200,7 @@ def test_an_agent_uses_the_libraries_of_another_python_and_none_of_vigil(worksho
 
 
 def test_the_sdk_has_the_syntax_of_the_oldest_python_that_it_promises():
-    for file in (*HERE.glob("sdk/*.py"), HERE / "secrecy.py", HERE / "durations.py"):
+    for file in (*AGENTS_DIR.glob("sdk/*.py"), AGENTS_DIR / "secrecy.py", AGENTS_DIR / "durations.py"):
         assert ast.parse(file.read_text(), feature_version=(3, 9)).body
 
 

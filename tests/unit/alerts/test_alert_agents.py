@@ -27,7 +27,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from agents.paths import HERE, SHIPPED_ALERTS
+from agents.paths import AGENTS_DIR, SHIPPED_ALERTS
 
 RESOURCE = {
     "kind": "resource",
@@ -54,7 +54,7 @@ def run(agent: str, alert: dict[str, str], **parameters: str) -> subprocess.Comp
     environment |= parameters | {
         "PATH": "/usr/bin:/bin",
         "VIGIL_PYTHON": sys.executable,
-        "VIGIL_AGENTS_DIR": str(HERE),
+        "VIGIL_AGENTS_DIR": str(AGENTS_DIR),
     }
     return subprocess.run(
         [SHIPPED_ALERTS / agent], env=environment, capture_output=True, text=True, timeout=60, check=False
@@ -446,5 +446,5 @@ def test_agents_get_the_version_of_the_package() -> None:
 
     from crm import __version__
 
-    text = (HERE.parent / "pyproject.toml").read_text(encoding="utf-8")
+    text = (AGENTS_DIR.parent / "pyproject.toml").read_text(encoding="utf-8")
     assert tomllib.loads(text)["project"]["version"] == __version__

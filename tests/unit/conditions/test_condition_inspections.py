@@ -12,10 +12,11 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from agents.application.facts import Unit, known
+from agents.application.facts import Unit
 from agents.conditions import client, room
 from agents.conditions.check import Result, stamp
 from agents.conditions.obstacle import Obstacle, Unmet, missing
+from agents.step_values import known
 
 
 def disk(size_mb, free_mb, files=0, free_files=0, flags=0):

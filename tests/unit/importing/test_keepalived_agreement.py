@@ -15,7 +15,7 @@ import pytest
 from test_change_over_files import imported, instance
 
 import agents
-from agents.vrrp import machine
+from agents import local_addresses
 from crm.keepalived import agreement, dump, speakers
 
 TEXT = Path(__file__).with_name("keepalived-2.2.7.data").read_text()
@@ -143,7 +143,7 @@ def test_instances_with_the_same_link_local_address_are_told_apart(tmp_path: Pat
 
 def test_an_address_with_an_interface_is_held_only_there() -> None:
     here, there, anywhere = map(ip_address, ("fe80::1%lo", "fe80::1%other", "fe80::1"))
-    assert machine.held((here, there, anywhere), [(1, anywhere)]) == {here: 1, anywhere: 1}
+    assert local_addresses.held((here, there, anywhere), [(1, anywhere)]) == {here: 1, anywhere: 1}
 
 
 def test_a_check_that_stops_keepalived_needs_force(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from agents import unit_properties
 from agents.application import discovery, state, units
 from agents.application.facts import Unit
 
@@ -36,6 +37,7 @@ def found(tmp_path, monkeypatch):
     monkeypatch.setattr(discovery, "has_systemd", lambda: True)
     monkeypatch.setattr(discovery, "run", lambda *_: "\n".join(f"{each} loaded active" for each in OTHERS))
     monkeypatch.setattr(units, "show", shown.get)
+    monkeypatch.setattr(unit_properties, "show", shown.get)
     monkeypatch.setattr(units, "with_family", lambda name: (Unit(name), [SHOP]))
     return discovery.belongings("shop.service", ["/var/lib/shop"])
 

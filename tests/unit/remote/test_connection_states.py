@@ -13,7 +13,7 @@ from crm.controller.messages import Order
 from crm.controller.types import OperationReport
 from crm.remote.link import effects, events
 from crm.remote.link.connection import SILENT_MS, Connection, State
-from crm.remote.link.events import Obstacle
+from crm.remote.link.events import ConnectFailure
 from messaging.errors import InvariantBroken
 
 DB = ResourceDefinition("db", None, "ocf", "vigil", "Dummy")
@@ -25,7 +25,7 @@ def ordered(key: str) -> events.Ordered:
     )
 
 
-def failed(obstacle: Obstacle) -> events.AttemptFailed:
+def failed(obstacle: ConnectFailure) -> events.AttemptFailed:
     return events.AttemptFailed(obstacle, "no", configured=True, in_use=True)
 
 
@@ -37,7 +37,7 @@ EVENTS: dict[str, events.Event] = {
     "stop-waits": events.StopOrdered(),
     "order": ordered("a"),
     "joined": events.Joined(),
-    "refused": failed(Obstacle.REFUSED),
+    "refused": failed(ConnectFailure.REFUSED),
     "told": events.Told(None, fresh=False),
     "report": events.Reported(OperationReport("start", DB, 0, 0, 0, 0, "a")),
     "over": events.TakenOver(()),
@@ -128,8 +128,10 @@ def test_only_orders_that_never_reached_the_machine_are_sent_again(way_back: str
     assert [each.report.transition_key for each in done if isinstance(each, effects.Publish)] == ["interrupted"]
 
 
-@pytest.mark.parametrize(("obstacle", "lost_at_ms"), [(Obstacle.SILENT, SILENT_MS), (Obstacle.NOT_SERVING, 29_500)])
-def test_a_machine_that_answers_gets_the_timeout_of_the_monitor(obstacle: Obstacle, lost_at_ms: int) -> None:
+@pytest.mark.parametrize(
+    ("obstacle", "lost_at_ms"), [(ConnectFailure.SILENT, SILENT_MS), (ConnectFailure.NOT_SERVING, 29_500)]
+)
+def test_a_machine_that_answers_gets_the_timeout_of_the_monitor(obstacle: ConnectFailure, lost_at_ms: int) -> None:
     connection = connection_in(State.INHERITED)
     connection.handle(events.Joined(), 0)
     assert effects.Lost("no") not in connection.handle(failed(obstacle), lost_at_ms - 1)
@@ -145,8 +147,8 @@ def test_a_machine_that_may_be_paused_gets_the_timeout_of_the_monitor(
     connection = connection_in(State.CONNECTED)
     for event in (events.Monitor(60_000), events.Closed("no", silent), *[events.StopOrdered()] * stop_waits):
         connection.handle(event, 0)
-    assert effects.Lost("no") not in connection.handle(failed(Obstacle.SILENT), lost_at_ms - 1)
-    assert effects.Lost("no") in connection.handle(failed(Obstacle.SILENT), lost_at_ms)
+    assert effects.Lost("no") not in connection.handle(failed(ConnectFailure.SILENT), lost_at_ms - 1)
+    assert effects.Lost("no") in connection.handle(failed(ConnectFailure.SILENT), lost_at_ms)
 
 
 @pytest.mark.parametrize("state", [State.RESUMING, State.LOST])

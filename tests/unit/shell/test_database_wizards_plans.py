@@ -7,8 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agents.host import StepError
 from agents.preparation import redis
-from agents.preparation.job import Found, Obstacle, Room
+from agents.preparation.job import Found, Room
 from agents.replicated.rules import PRIMARY_SCORE
 from crm.cib import xml
 from crm.editing.configuration import Configuration, Mode
@@ -108,5 +109,5 @@ def test_the_last_directive_of_redis_counts_also_in_an_included_file(tmp_path_fa
 @pytest.mark.parametrize(("text", "problem"), [("include {}", "levels deep"), ('\ndir "open', "line 2")])
 def test_a_broken_file_of_redis_is_refused(tmp_path, text, problem):
     (tmp_path / "main").write_text(text.format(tmp_path / "main"))
-    with pytest.raises(Obstacle, match=problem):
+    with pytest.raises(StepError, match=problem):
         redis.settings(tmp_path / "main")

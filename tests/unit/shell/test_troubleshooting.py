@@ -77,7 +77,7 @@ def test_broken_markup_loses_no_word(pieces: list[str]) -> None:
 def messages() -> Iterator[tuple[str, str]]:
     """Yield the product's strings that may cite the manual, each with its place. Docstrings are for developers."""
     for package in ("crm", "agents", "fencing", "messaging"):
-        for path in (topics.CHECKOUT / package).rglob("*.py"):
+        for path in (topics.CODE_ROOT / package).rglob("*.py"):
             if re.search("docs/|crm help ", source := path.read_text("utf-8")):
                 nodes = list(ast.walk(ast.parse(source)))
                 docstrings = {each.value for each in nodes if isinstance(each, ast.Expr)}
@@ -94,7 +94,7 @@ def test_messages_cite_pages_that_a_server_has() -> None:
 
 
 def test_each_alert_rule_names_its_entry() -> None:
-    rules = (topics.CHECKOUT / "install/monitoring/vigil.rules.yml").read_text("utf-8")
+    rules = (topics.CODE_ROOT / "install/monitoring/vigil.rules.yml").read_text("utf-8")
     cited = re.findall(r'runbook: "crm help (.*)"', rules)
     assert len(cited) == rules.count("- alert:")
     assert {each for each in cited if not topics.find(each)} == {"{{ $labels.code }}"}

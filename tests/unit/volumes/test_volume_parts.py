@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from agents.preparation.job import Obstacle
+from agents.host import StepError
 from agents.volumes import __main__ as steps
 from agents.volumes import content, copying, disks, host, jobs, mounts, owners, ports, records, settings
 from agents.volumes.facts import MIB, Folder, Host, Link, Order, Room, Volume
@@ -166,7 +166,7 @@ def test_a_damaged_copy_is_made_again(pair):
 @rsync
 def test_a_folder_that_still_changes_is_not_accepted(pair):
     source, target, _ = pair
-    with pytest.raises(Obstacle, match="differs"):
+    with pytest.raises(StepError, match="differs"):
         copying.last_pass(source, target, {}, lambda *_: (source / os.urandom(8).hex()).touch())
 
 
@@ -182,7 +182,7 @@ def test_other_writers_are_found_but_no_readers(tmp_path):
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*:DeprecationWarning")
 def test_a_job_tells_its_end_its_error_and_its_death(monkeypatch):
     def fail(_):
-        raise Obstacle("the disk is full")
+        raise StepError("the disk is full")
 
     monkeypatch.setattr(jobs, "PATIENCE_S", 200)
     assert (done := jobs.start("shop", silent)).ended and not done.error
@@ -218,7 +218,7 @@ def test_what_lies_at_a_place_is_kept_and_the_copy_takes_it_once(tmp_path):
         each.mkdir()
         (each / "file").write_text(each.name)
     records.save(Record(VOLUME))
-    with pytest.raises(Obstacle, match="no complete copy"):
+    with pytest.raises(StepError, match="no complete copy"):
         content.put_back("shop")
     records.save(Record(VOLUME, returned={str(folder): copy.stat().st_ino}))
     for _ in range(2):
@@ -231,14 +231,14 @@ def test_what_lies_at_a_place_is_kept_and_the_copy_takes_it_once(tmp_path):
 def test_an_empty_folder_does_not_pass_for_a_lost_copy(tmp_path):
     (tmp_path / "data").mkdir()
     records.save(Record(VOLUME, returned={str(tmp_path / "data"): 1}))
-    with pytest.raises(Obstacle, match="is gone"):
+    with pytest.raises(StepError, match="is gone"):
         content.put_back("shop")
 
 
 @pytest.mark.parametrize("step", ["destroy", "unguard"])
 def test_a_volume_that_has_served_is_not_given_up(step):
     records.save(Record(VOLUME, used=True))
-    with pytest.raises(Obstacle, match="has the service's data"):
+    with pytest.raises(StepError, match="has the service's data"):
         steps.perform(step, {"order": Order("shop").text()})
 
 
@@ -259,7 +259,7 @@ def test_a_repeated_step_never_formats_a_device_with_content(monkeypatch, tmp_pa
     monkeypatch.setattr(disks, "device_problem", lambda _: "in use")
     records.save(Record(volume, stage))
     if expected:
-        with pytest.raises(Obstacle, match=expected):
+        with pytest.raises(StepError, match=expected):
             disks.create(volume, SECRET, "/run", silent)
     else:
         disks.create(volume, SECRET, "/run", silent)
