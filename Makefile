@@ -17,7 +17,7 @@ $(STAMP): constraints.txt pyproject.toml
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	@echo "Installing Vigil and what it needs into $(VENV) ..."
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev]'
-	@$(BIN)/python -m crm.warm.build
+	@$(BIN)/python -m crm.shell.forkserver.build
 	@touch $@
 
 demo: setup ## a cluster on this machine, and a power cut
@@ -87,7 +87,7 @@ test-console test-databases test-folders test-sites test-packages test-recipes t
 	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
 
 test-applications: setup ## ten real applications; ONLY=gitea,samba chooses among them
-	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/integration/test_applications.py
+	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/integration/applications/test_applications.py
 	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/storage/test_data_applications.py
 
 test-labs: setup undisturbed ## the tests with machines that no other suite has
@@ -151,7 +151,7 @@ site: setup ## the manual as HTML, in build/site
 	@echo "Open file://$(CURDIR)/build/site/index.html"
 
 proto: setup ## the code of cluster.proto, for clients and gateway
-	$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. crm/gateway/proto/cluster.proto
+	$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. crm/api/proto/cluster.proto
 
 check: setup ## format, lint and types
 	$(BIN)/ruff format --check .

@@ -11,9 +11,9 @@ from setuptools.command.build_py import build_py
 
 sys.path.insert(0, str(Path(__file__).parent))
 
-from crm.installation.layout import DATA
-from crm.warm.build import build
-from crm.warm.commands import COMMANDS
+from crm.shell.forkserver.build import build
+from crm.shell.forkserver.commands import COMMANDS
+from crm.shell.installation.layout import DATA
 
 
 def name_of(entry_point: str) -> str:
@@ -44,7 +44,7 @@ class WheelWithPrograms(bdist_wheel):
 
 class ModulesWithManual(build_py):
     def run(self) -> None:
-        """Also copy the pages to where `crm help` reads them (crm/manual/topics.py)."""
+        """Also copy the pages to where `crm help` reads them (crm/admin/manual/topics.py)."""
         super().run()
         if not self.editable_mode:
             pages = Path(self.build_lib, "crm/manual/pages")

@@ -1,7 +1,7 @@
 """Runs the agents of resources and fence devices, and reads their descriptions.
 
-Read `runner` first. Each class of agents has a module for its conventions: `ocf`, `lsb`, `systemd`, `stonith`,
-`heartbeat`. The folders have what runs on a node beside the daemon:
+Read `runner.core` first. Each class of agents has a module for its conventions: `runner.standards.ocf`, `runner.standards.lsb`, `runner.systemd.units`, `runner.standards.stonith`,
+`runner.standards.heartbeat`. The folders have what runs on a node beside the daemon:
 
 Vigil's agents    ocf, alerts, shipped, built_in; director, routing and vrrp for addresses; guests and volumes
 keepers           postgresql, mariadb and folders each run beside a copy of data. replicated has their common rules

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum
 from typing import Final
 
-from agents.exit_codes import TEXTS
+from agents.common.exit_codes import TEXTS
 
 SELF_FENCING: Final = "fence_watchdog"
 """Fence agent that represents the nodes' own watchdogs. Pacemaker's program of this name refuses every action."""

@@ -23,8 +23,8 @@ from idle_site import SERVER, programs
 from quiet_site import ROOT, findings, site
 
 from crm.api.client import Client
-from crm.lab import cluster
-from crm.lab.layout import Lab
+from crm.shell.lab import cluster
+from crm.shell.lab.layout import Lab
 
 EVENTS_IN_A_CYCLE = 40
 LOOKS = 10
@@ -69,7 +69,7 @@ def look(lab: Lab) -> dict[tuple[str, str, int], tuple[float, int]]:
         (node, name, pid): (labs.memory_mib(pid, "Anonymous", "Swap"), len(list(Path(f"/proc/{pid}/fd").iterdir())))
         for node in lab.nodes
         for pid, name in programs(lab, node).items()
-        if name != SERVER and not name.startswith(("agents.inspections", "crm.node_checks"))
+        if name != SERVER and not name.startswith(("agents.checks", "crm.health.self_check"))
     }
 
 
@@ -96,7 +96,7 @@ def main() -> int:
     for process in looks[0]:
         if process not in looks[-1]:
             print(f"{process[0]} {process[1]} has ended")
-            failed |= process[1] != "crm.warm.process"
+            failed |= process[1] != "crm.shell.forkserver.process"
             continue
         sizes_mib, descriptors = zip(*(each[process] for each in looks), strict=True)
         growth = sizes_mib[-1] - sizes_mib[LOOKS // 2]

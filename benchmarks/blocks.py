@@ -25,8 +25,8 @@ from typing import Any
 
 import labs
 
-from crm.lab import cluster
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
 RECORDER = Path(__file__).with_name("blocks_recorder")
 MEMBERS = 5

@@ -19,9 +19,9 @@ from contextlib import ExitStack
 import labs
 from quiet_site import LOOK_S, ROOT, findings, site
 
-from crm.lab import busy, cluster
-from crm.lab.client import ask
-from crm.lab.layout import Lab, Timers
+from crm.shell.lab import cluster, cpu_load
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Lab, Timers
 
 DEFAULT_TIMERS = Timers(keepalive_ms=400, warntime_ms=1000, deadtime_ms=2000, initdead_ms=6000)
 
@@ -35,7 +35,7 @@ def facts(lab: Lab) -> set[str]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--minutes", type=float, default=15)
-    busy.add_option(parser)
+    cpu_load.add_option(parser)
     parser.set_defaults(load=16)
     options = parser.parse_args()
     with ExitStack() as stack:
@@ -44,7 +44,7 @@ def main() -> int:
         home.chmod(0o755)
         lab = stack.enter_context(site("busy", ROOT, DEFAULT_TIMERS))
         before, changes = facts(lab), set()
-        stack.enter_context(busy.loops(options.load))
+        stack.enter_context(cpu_load.loops(options.load))
         print(f"{time.strftime('%T')} the load begins", flush=True)
         end = time.monotonic() + 60 * options.minutes
         while time.monotonic() < end:

@@ -20,8 +20,8 @@ from collections.abc import Callable
 import labs
 from labs import cpu_s, processes
 
-from crm.lab import cluster
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
 
 def options_xml(name: str, value: str) -> str:

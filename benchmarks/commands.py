@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the cost of a command on a running node, with and without the warm process (`crm.warm`).
+"""Measures the cost of a command on a running node, with and without the warm process (`crm.shell.forkserver`).
 
 Usage: python benchmarks/commands.py [--runs 20] [--crmsh]
 
@@ -27,9 +27,9 @@ from pathlib import Path
 import labs
 from labs import configure
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
 CONFIGURATION = """\
 property stonith-enabled=false
@@ -77,7 +77,7 @@ TICKS = os.sysconf("SC_CLK_TCK")
 def warm_cpu_s(lab: Lab) -> float:
     """Return the CPU time of the warm process of n1 and of all commands that it has run."""
     for pid in ask(lab, "pids", node="n1")["pids"]:
-        if b"crm.warm.process" in Path(f"/proc/{pid}/cmdline").read_bytes():
+        if b"crm.shell.forkserver.process" in Path(f"/proc/{pid}/cmdline").read_bytes():
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             return sum(map(int, fields[11:15])) / TICKS
     return 0.0

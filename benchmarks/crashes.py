@@ -16,8 +16,8 @@ import sys
 
 import labs
 
-from crm.lab import busy, cluster
-from crm.lab.layout import Lab, Timers
+from crm.shell.lab import cluster, cpu_load
+from crm.shell.lab.layout import Lab, Timers
 
 APPLICATION = """\
 import os, signal, socket, sys, time
@@ -91,14 +91,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=9)
     parser.add_argument("--protect", action="store_true", help="configure it with crm protect, and with a check")
-    busy.add_option(parser)
+    cpu_load.add_option(parser)
     options = parser.parse_args()
     labs.own_home()
     lab, _ = cluster.plan("crashes", systemd=True, timers=Timers(deadtime_ms=3000))
     cluster.up(lab)
     try:
         install(lab, protect=options.protect)
-        with busy.loops(options.load):
+        with cpu_load.loops(options.load):
             rounds = [{side: gap_s(lab, port) for side, port in PORTS.items()} for _ in range(options.runs)]
     finally:
         cluster.down(lab.name)

@@ -26,10 +26,10 @@ from pathlib import Path
 import labs
 from labs import configure
 
-from crm.api.errors import ApiError
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
+from agents.common.ipc.errors import ApiError
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
 
 LIMIT_S = 90.0
 LOOK_S = 0.002

@@ -22,7 +22,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from crm.daemon import clock
+from crm.daemon.base import clock
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course

@@ -36,8 +36,8 @@ from data_faults.services import POSTGRESQL_TABLE, SERVICES, postgresql, sh
 from data_faults.site import POWER, Site, built
 from data_faults.trial import Recovery
 
-from crm.lab import busy
-from crm.lab.layout import TieBreaker, Timers
+from crm.shell.lab import cpu_load
+from crm.shell.lab.layout import TieBreaker, Timers
 
 EVENTS = ("crash", "switch")
 LIMITS = {"crash": 0.09, "switch": 0.35, "crash, at the address": 0.15, "switch, at the address": 0.6}
@@ -288,7 +288,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--pgbench", type=int, default=5, metavar="SECONDS", help="the time of each run")
     parser.add_argument("--steps", action="store_true", help="show where the time goes")
-    busy.add_option(parser)
+    cpu_load.add_option(parser)
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
@@ -297,7 +297,7 @@ def main() -> int:
         peer = labs.enter_context(patroni(options.patroni.absolute())) if options.patroni else None
         systems: list[Vigil | Patroni] = [labs.enter_context(vigil()), *filter(None, [peer])]
         gaps: dict[Vigil | Patroni, Gaps] = {system: defaultdict(list) for system in systems}
-        with busy.loops(options.load):
+        with cpu_load.loops(options.load):
             for event, system in itertools.product(EVENTS * options.rounds, systems):
                 with resting(systems, but=system):
                     one(system, event, gaps[system], options.steps)

@@ -35,9 +35,9 @@ from pathlib import Path
 import labs
 from labs import configure
 
-from crm.lab import busy, cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, TieBreaker, Timers
+from crm.shell.lab import cluster, cpu_load
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, TieBreaker, Timers
 
 EVERY_S = 0.002
 LIMIT_S = 60.0
@@ -298,7 +298,7 @@ def load() -> str:
 
 def endure(peers: list[Vigil | Keepalived], minutes: float, count: int) -> None:
     before = [each.deaths() for each in peers]
-    with busy.loops(count, limit_s=60 * minutes + LIMIT_S):
+    with cpu_load.loops(count, limit_s=60 * minutes + LIMIT_S):
         time.sleep(60 * minutes)
     for each, earlier in zip(peers, before, strict=True):
         print(
@@ -319,7 +319,7 @@ def main() -> int:
     parser.add_argument("--busy", type=int, default=2)
     parser.add_argument("--steps", action="store_true", help="where the time went, a line a run")
     parser.add_argument("--ping", help=argparse.SUPPRESS)
-    busy.add_option(parser)
+    cpu_load.add_option(parser)
     options = parser.parse_args()
     if options.ping:
         ping(options.ping)
@@ -333,7 +333,7 @@ def main() -> int:
             peers.append(Keepalived(options.keepalived, options.advert_s, folder))
             stack.callback(peers[-1].close)
         gaps: dict[str, list[float]] = {each.name: [] for each in peers}
-        with busy.loops(options.load):
+        with cpu_load.loops(options.load):
             for _ in range(options.runs):
                 for each in peers:
                     gaps[each.name].append(each.once())

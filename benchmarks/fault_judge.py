@@ -9,7 +9,7 @@ from threading import Event, Thread
 
 from fault_site import MOUNT_POINT, Site
 
-from crm.lab.layout import LabError
+from crm.shell.lab.layout import LabError
 
 LOOK_S = 0.1
 

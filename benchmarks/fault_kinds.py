@@ -15,9 +15,9 @@ from pathlib import Path
 
 from fault_site import Site
 
-from crm.lab import disk
-from crm.lab.client import ask
-from crm.lab.layout import LabError
+from crm.shell.lab import disk
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import LabError
 
 End = Callable[[], object] | None
 Fault = Callable[[Site, random.Random, str], End]

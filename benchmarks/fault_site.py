@@ -11,9 +11,9 @@ from pathlib import Path
 
 from labs import configure
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, LabError, TieBreaker, Timers
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, LabError, TieBreaker, Timers
 
 FORM_S = 90.0
 MOUNT_POINT = "/srv/faults"

@@ -17,7 +17,7 @@ import time
 
 from reactions import Rehearsal, line, three_nodes
 
-from crm.lab.client import ask
+from crm.shell.lab.client import ask
 
 
 def confirmed_to_start(run: Rehearsal) -> float:

@@ -20,7 +20,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from messaging import keyring
+from messaging.wire import keyring
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests/integration"))
 from folder_nodes import Node

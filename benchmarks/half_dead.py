@@ -21,10 +21,10 @@ from data_faults.services import sh
 from data_faults.site import Site, built
 from data_faults.trial import Recovery, Trial
 
-from crm.cib.node_faults import ATTRIBUTE
+from crm.cib.records.node_faults import ATTRIBUTE
 from crm.config.model import DEFAULT_DEADTIME_MS
-from crm.lab import busy
-from crm.lab.configuration import timers_for
+from crm.shell.lab import cpu_load
+from crm.shell.lab.configuration import timers_for
 
 SERVICES = {
     "postgresql": (services.SERVICES["postgresql"], Trial),
@@ -55,7 +55,7 @@ def overload(site: Site, minutes: float) -> None:
     for node in site.nodes:
         for number in range(WRITERS):
             sh(lab, node, f"setsid timeout {seconds} sh -c '{WRITE.format(number)}' > /dev/null 2>&1 &")
-    with busy.loops(4 * (os.cpu_count() or 1)):
+    with cpu_load.loops(4 * (os.cpu_count() or 1)):
         while time.time() < began + seconds:
             if ATTRIBUTE in (said := site.run(primary, "cibadmin", "-Q").stdout):
                 raise SystemExit("\n".join(line for line in said.splitlines() if ATTRIBUTE in line))

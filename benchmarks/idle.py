@@ -19,12 +19,12 @@ from pathlib import Path
 import labs
 from labs import cpu_s
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.demo import configuration
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.demo import configuration
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
-VIGIL = ("crm.daemon", "-m messaging", "crm.daemon.supervisor", "crm.warm.process")
+VIGIL = ("crm.daemon", "-m messaging", "crm.daemon.supervisor", "crm.shell.forkserver.process")
 
 
 def vigil_processes(lab: Lab, node: str) -> list[int]:

@@ -19,8 +19,8 @@ from busy_site import DEFAULT_TIMERS
 from database_gaps import patroni, resting, vigil
 from idle_site import cpu_s, own, programs
 
-from crm.lab.client import ask
-from crm.lab.layout import Lab
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Lab
 
 
 def processes(lab: Lab) -> dict[int, str]:

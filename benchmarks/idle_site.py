@@ -25,8 +25,8 @@ from typing import NamedTuple
 import labs
 from quiet_site import ROOT, release_beside, site
 
-from crm.lab.client import ask
-from crm.lab.layout import Lab
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Lab
 
 MAX_CPU_RATIO = 0.5
 MAX_FSYNCS_A_DAY = 1000

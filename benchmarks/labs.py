@@ -9,16 +9,16 @@ from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
 
-from crm.lab import cluster, layout
-from crm.lab.client import ask
-from crm.lab.layout import Lab
+from crm.shell.lab import cluster, layout
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Lab
 
 TICKS = os.sysconf("SC_CLK_TCK")
 KINDS = {
     "crm.daemon": "crm",
     "messaging": "messaging",
     "crm.daemon.supervisor": "vigild",
-    "crm.remote": "vigil-remote",
+    "crm.daemon.remote": "vigil-remote",
 }
 
 

@@ -19,9 +19,9 @@ from pathlib import Path
 
 import labs
 
-from agents.heap import REST_S
-from crm.lab import cluster
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from agents.common.process.heap import REST_S
+from crm.shell.lab import cluster
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
 RUNNING = 22
 MEMBERS = 5

@@ -19,7 +19,7 @@ from data_faults.services import SERVICES
 from data_faults.site import built
 from database_gaps import EVENTS, INTERVAL_S, VIGIL_TIMERS, Gaps, Vigil, one, resting, summary, vigil
 
-from crm.lab import busy
+from crm.shell.lab import cpu_load
 
 LIMIT = 1.5
 
@@ -32,12 +32,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--steps", action="store_true", help="show where the time goes")
-    busy.add_option(parser)
+    cpu_load.add_option(parser)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the labs are taken down
     with vigil() as peer, built(SERVICES["mariadb"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, forgets=False) as site:
         gaps: dict[Vigil, Gaps] = {each: defaultdict(list) for each in (MariaDB(site), peer)}
-        with busy.loops(options.load):
+        with cpu_load.loops(options.load):
             for event, system in itertools.product(EVENTS * options.rounds, gaps):
                 with resting(gaps, but=system):
                     one(system, event, gaps[system], options.steps)

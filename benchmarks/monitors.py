@@ -22,12 +22,12 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from agents.ledger import Ledger
-from agents.paths import AgentPaths
-from agents.runner import Runner
+from agents.runner.core import Runner
+from agents.runner.paths import AgentPaths
+from agents.runner.running import RunningAgents
 from agents.types import AgentId, Operation
-from crm.executor.core import Executor
-from crm.executor.types import CancelTimer, Effect, Order, Run, SetTimer
+from crm.core.executor.core import Executor
+from crm.core.executor.types import CancelTimer, Effect, Order, Run, SetTimer
 
 
 def now_ms() -> int:
@@ -85,7 +85,7 @@ class Node:
 
 async def measure(arguments: argparse.Namespace, folder: Path) -> None:
     paths = AgentPaths(rsctmp=folder / "rsctmp", run_dir=folder)
-    node, agent = Node(Runner(paths, Ledger(folder / "operations"))), AgentId.parse(arguments.agent)
+    node, agent = Node(Runner(paths, RunningAgents(folder / "operations"))), AgentId.parse(arguments.agent)
     names = [f"r{number}" for number in range(round(arguments.rate * arguments.interval))]
     for name in names:
         node.order(name, agent, "start")

@@ -27,12 +27,12 @@ from functools import partial
 from lxml.etree import _Element
 
 from crm.cib import xml
-from crm.daemon import worker
-from crm.daemon.policy_client import PolicyClient
+from crm.daemon.scheduler import worker
+from crm.daemon.scheduler.client import PolicyClient
+from crm.forecast.rehearsal.fault_simulation import fail
 from crm.policy.inject import OperationSpec
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
-from crm.rehearsal.play import fail
 
 NOW = 1_700_000_000
 

@@ -25,12 +25,12 @@ from pathlib import Path
 
 import labs
 
-from crm.api.errors import ApiError
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import SUBNET, Isolation, Lab, TieBreaker, Timers
-from crm.verbs import target
-from crm.verbs.status.read import read
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs import target
+from crm.health.status.read import read
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import SUBNET, Isolation, Lab, TieBreaker, Timers
 
 ROOT = Path(__file__).resolve().parents[1]
 MAX_RATIO = 1.1

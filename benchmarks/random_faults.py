@@ -32,7 +32,7 @@ from fault_judge import Judge
 from fault_kinds import FAULTS, HARMLESS, SERVICE, heal
 from fault_site import Site
 
-from crm.lab.layout import TieBreaker
+from crm.shell.lab.layout import TieBreaker
 
 SETTLE_S = 120.0
 DISTURBANCES = ("", "", "commit", "move", "standby", "cleanup", "restart")

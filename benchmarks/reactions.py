@@ -23,9 +23,9 @@ from typing import Any
 import labs
 from labs import configure
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, Lab, TieBreaker, Timers
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker, Timers
 
 CONFIGURATION = """\
 property stonith-enabled=true stonith-action={action}

@@ -15,10 +15,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from crm.daemon.eventlog import EventLog, Files
-from crm.daemon.journal import Journal
-from crm.metrics.counts import Counts
-from messaging import logs
+from agents.common.process import logs
+from crm.daemon.base.journal import Journal
+from crm.daemon.observers.eventlog import EventLog, Files
+from crm.health.metrics.counts import Counts
 
 RESULT = {
     "operation": "start",

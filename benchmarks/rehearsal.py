@@ -14,12 +14,12 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar import statements
-from crm.rehearsal import assumed
-from crm.rehearsal.play import rest
-from crm.rehearsal.question import of_file
-from crm.rehearsal.run import Rehearser, rehearse
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar import statements
+from crm.forecast.rehearsal import assumed
+from crm.forecast.rehearsal.fault_simulation import rest
+from crm.forecast.rehearsal.inputs import of_file
+from crm.forecast.rehearsal.run import Rehearser, rehearse
 from crm.shell.pages.rehearsal import describe
 
 NODES = ("n1", "n2", "n3")

@@ -21,20 +21,20 @@ from typing import Any
 from labs import cpu_s
 from lxml import etree
 
-from crm import credentials
-from crm.certificates import Authorities, Credentials, Role
-from crm.controller.graph import Action, ActionKind, ResourceDefinition
-from crm.controller.messages import Order
-from crm.lab.cluster import wait_for
-from crm.remote.link import channel, frames
-from messaging import keyring
+from crm.config import credentials
+from crm.config.certificates import Authorities, Credentials, Role
+from crm.core.controller.messages import Order
+from crm.core.controller.transitions.graph import Action, ActionKind, ResourceDefinition
+from crm.core.remote_link import channel, frames
+from crm.shell.lab.cluster import wait_for
+from messaging.wire import keyring
 
 HERE = "127.0.0.1"
 FIRST_PORT = 43121
 LIMIT_S = 60.0
 PROFILED = """
 import cProfile, sys, time
-from crm.remote import command, station
+from crm.daemon.remote import command, station
 profile = cProfile.Profile(time.process_time)
 profile.runcall(command.main, sys.argv[2:])
 profile.dump_stats(sys.argv[1])
@@ -102,7 +102,7 @@ async def measure(folder: Path, options: argparse.Namespace) -> None:
         place.mkdir()
         credentials.write(place / "remote.pem", authorities.issue(f"r{number}", Role.REMOTE))
         profiled = options.profile and number == 0
-        program = ("-c", PROFILED, options.profile) if profiled else ("-m", "crm.remote")
+        program = ("-c", PROFILED, options.profile) if profiled else ("-m", "crm.daemon.remote")
         port = FIRST_PORT + number
         places = ("--credentials", place / "remote.pem", "--run-dir", place, "--log-file", place / "log")
         words = (*program, *places, "--listen", HERE, "--port", str(port))

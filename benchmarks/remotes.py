@@ -18,9 +18,9 @@ import labs
 from idle import pss_kib, vigil_processes
 from labs import cpu_s
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
 LIMIT_S = 900
 FENCING = """

@@ -16,8 +16,8 @@ import sys
 import labs
 from crashes import run
 
-from crm.lab import busy, cluster
-from crm.lab.layout import SUBNET, Lab, Timers
+from crm.shell.lab import cluster, cpu_load
+from crm.shell.lab.layout import SUBNET, Lab, Timers
 
 ADDRESSES = {"keepalived": f"{SUBNET}.120", "vigil": f"{SUBNET}.121"}
 CONFIGURATION = f"""\
@@ -57,7 +57,7 @@ def gap_s(lab: Lab, address: str) -> float:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=9)
-    busy.add_option(parser)
+    cpu_load.add_option(parser)
     options = parser.parse_args()
     labs.own_home()
     lab, _ = cluster.plan("removed", systemd=True, timers=Timers(deadtime_ms=3000))
@@ -67,7 +67,7 @@ def main() -> None:
         labs.configure(lab, CONFIGURATION)
         run(lab, "n1", "tee", "/etc/keepalived/keepalived.conf", text=KEEPALIVED)
         run(lab, "n1", "systemd-run", "keepalived", "--dont-fork")
-        with busy.loops(options.load):
+        with cpu_load.loops(options.load):
             rounds = [{side: gap_s(lab, each) for side, each in ADDRESSES.items()} for _ in range(options.runs)]
     finally:
         cluster.down(lab.name)

@@ -15,8 +15,8 @@ import time
 
 import labs
 
-from crm.lab import cluster
-from crm.lab.layout import Isolation, Lab, TieBreaker, Timers
+from crm.shell.lab import cluster
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker, Timers
 
 FENCING = 'primitive power stonith:fence_vigil_lab params ip={power} ipport={port} pcmk_host_list="{nodes}"\n'
 FIRST_CHECK_S = 60

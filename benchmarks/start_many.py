@@ -21,11 +21,11 @@ import time
 
 import labs
 
-from agents.paths import AgentPaths
-from agents.runner import Runner
+from agents.runner.core import Runner
+from agents.runner.paths import AgentPaths
 from agents.types import AgentId, Operation
-from crm.lab import cluster
-from crm.lab.layout import Isolation, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.layout import Isolation, TieBreaker
 
 LIMIT_S = 600
 STARTS = "//lrm_rsc_op[@operation='start' and @rc-code='0']"

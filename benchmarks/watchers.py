@@ -22,10 +22,10 @@ import labs
 from idle import vigil_processes
 from labs import cpu_s
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.demo import configuration
-from crm.lab.layout import Isolation, Lab, TieBreaker
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.demo import configuration
+from crm.shell.lab.layout import Isolation, Lab, TieBreaker
 
 CONSOLE = b"crm.console.command"
 

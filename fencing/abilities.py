@@ -12,7 +12,7 @@ from typing import Final
 
 from lxml import etree
 
-from agents.durations import milliseconds
+from agents.common.durations import milliseconds
 from fencing.devices import HOST_ARGUMENTS, AgentAbilities
 
 _TRUE: Final = frozenset(("1", "true", "yes", "on", "y"))

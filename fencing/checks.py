@@ -4,7 +4,7 @@ Theory of operation. The fencer uses a default for every `pcmk_*` parameter that
 wrong delay is better than none. So a mistake stays unnoticed until the device is needed, and then the device protects
 no node, or not as intended. `check_device` reports mistakes in advance: unknown names, invalid values, nodes that do
 not exist, one outlet for several nodes. Parameters of the agent itself are checked with its metadata
-(`agents.metadata.check_parameters`). This module only checks how the agent gets the target node.
+(`agents.runner.metadata.check_parameters`). This module only checks how the agent gets the target node.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ switching the node on again, follow later, and no request waits for them.
 Recovery needs only a confirmed "off", and a broken server may never come on again. So if a device is known to switch
 power (`fencing.power`) and reboots by `off` and `on`, the fencer gives these orders itself. Any other agent gets
 `reboot`. If that fails and the device reports the node as off, an `off` follows. The report alone is not enough: a
-broken script also ends with that code. An `on` is due only after the fencing was confirmed (`fencing.due`).
+broken script also ends with that code. An `on` is due only after the fencing was confirmed (`fencing.pending_on`).
 
 A step is tried as often as its device permits, within its time limit. Any member that may use the device can run its
 agent. The best member is the one where the device's resource is running, since the device is reachable from there. The
@@ -17,7 +17,7 @@ target itself never runs the agent, unless the agent's metadata require this. St
 lists are reused for a while.
 
 If no device succeeds, the node's own watchdog may be enough. A node that is cut off, and known to have an active
-watchdog, resets itself. It counts as fenced when the longest time for this has passed (`messaging.watchdog_core`
+watchdog, resets itself. It counts as fenced when the longest time for this has passed (`messaging.watchdog.core`
 derives it).
 
 The fencer never confirms a guess. A request that no device can carry out fails, with the reason for each device. If
@@ -42,12 +42,12 @@ from typing import Final
 from agents.types import SELF_FENCING, ExecStatus, Operation, OperationResult
 from fencing import moved_guests, power, sbd
 from fencing.devices import STATUS_OFF, STATUS_ON, Device, HostCheck
-from fencing.due import DueOn, DueOns
 from fencing.history import HISTORY_LIMIT, History
 from fencing.jobs import Call, DeviceCalls, Job
+from fencing.known_targets import LIST_VALID_MS, KnownTargets, parse_list
+from fencing.pending_on import PendingOn, PendingOns
 from fencing.plan import WATCHDOG, Round, divided, may_reset_itself, repeated, rounds_for
 from fencing.power_reports import PowerReports, Said, discredited, said_in_words
-from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
     Answer,
@@ -88,7 +88,7 @@ class Fencer:
         """Whether SBD's own daemon reads the mailboxes, so that its agents need no proof (`fencing.sbd`)."""
         self.past = History()
         """The fencing history of all members."""
-        self.due = DueOns(self.past)
+        self.due = PendingOns(self.past)
         """The `on`s that any member still owes."""
         self.reports = PowerReports()
         """What the devices have said about living members."""
@@ -103,7 +103,7 @@ class Fencer:
         self._jobs: dict[tuple[str, FenceAction], Job] = {}
         self._calls = DeviceCalls(self.hands)
         self._last_job = 0
-        self._reach = Reach()
+        self._reach = KnownTargets()
 
     # --- queries -----------------------------------------------------------------------------------------------------
 
@@ -354,7 +354,7 @@ class Fencer:
             for device in devices
         }
         key, witnesses = self._event(job, Outcome.DONE).key, frozenset(self._members) - {job.target}
-        self.due.take(DueOn(job.target, key, now_ms, limits_ms, witnesses, several=len(devices) > 1))
+        self.due.take(PendingOn(job.target, key, now_ms, limits_ms, witnesses, several=len(devices) > 1))
 
     # --- who can? ----------------------------------------------------------------------------------------------------
 

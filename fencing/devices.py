@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from agents.durations import milliseconds
+from agents.common.durations import milliseconds
 from agents.types import SELF_FENCING, AgentId
 from fencing import power, sbd
 from fencing.types import FenceAction

@@ -2,7 +2,7 @@
 
 A device handles as many calls at a time as it permits, usually one. Further calls wait in the order of their arrival.
 Only the `on` after a reboot yields to others, because it hangs if the server is broken. It waits until the device has
-nothing else to do. If it is running already, it is interrupted. `fencing.due` has it repeated later.
+nothing else to do. If it is running already, it is interrupted. `fencing.pending_on` has it repeated later.
 """
 
 from __future__ import annotations

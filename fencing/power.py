@@ -53,7 +53,7 @@ OF_NAMED_HOSTS: Final = OF_ONE_HOST | {"fence_vigil_libvirt"}
 """Agents that lose a guest if it moves to a host which their parameters do not name."""
 WAS_OFF: Final = "Success: Already OFF"
 SWITCHED_OFF: Final = "Success: Powered OFF"
-"""What agents of the common library print after `off`. tests/integration/test_fence_agents_real.py holds that."""
+"""What agents of the common library print after `off`. tests/integration/labs/test_fence_agents_real.py holds that."""
 
 _NO_SWITCHES: Final = frozenset(("fence_aws_vpc_net", "fence_kdump", "fence_crosslink"))
 """Agents that leave the power alone, whatever their parameters say."""

@@ -10,9 +10,9 @@ import logging
 import sys
 from pathlib import Path
 
-from agents.dataclass_cache import kept
-from messaging import logs, realtime
-from messaging.config_option import RESOLVED, config_option
+from agents.common.process import logs, realtime
+from agents.common.process.config_option import RESOLVED, config_option
+from agents.common.process.dataclass_cache import kept
 from messaging.errors import SetupError
 
 with kept("messaging-settings"):
@@ -47,7 +47,7 @@ def _run(config: MessagingConfig) -> int:
     for missing in realtime.harden():
         logging.getLogger("messaging").info(missing)
     with kept("messaging"):
-        from messaging.daemon import Daemon
+        from messaging.daemon.main import Daemon
 
     return asyncio.run(Daemon(config).run())
 

@@ -27,10 +27,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from messaging import ipc
 from messaging.errors import Malformed, MessagingError
-from messaging.ipc import Kind
 from messaging.types import MAX_PAYLOAD_BYTES, NO_VIEW, Delivered, Direct, MessagingEvent, Undelivered, View, ViewId
+from messaging.wire import ipc
+from messaging.wire.ipc import Kind
 
 CONNECT_TIMEOUT_S = 10.0
 QUERY_TIMEOUT_S = 10.0
@@ -179,7 +179,7 @@ class MessagingClient:
         await self._writer.drain()
 
     async def query(self, name: str, **parameters: Any) -> dict[str, Any]:
-        """Ask for `status`, `links` or `quorum`.
+        """Ask for `status`, `links` or `quorum.votes`.
 
         Raise QueryFailed if the daemon refuses, or ConnectionError if it is gone.
         """

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from messaging.errors import SetupError
-from messaging.quorum import Rules
+from messaging.quorum.votes import Rules
 
 MAX_NODES = 32
 """Limit of nodes in a cluster. One heartbeat packet names every node, and a 32-bit mask says which nodes are heard."""
@@ -173,7 +173,7 @@ class QuorumConfig:
     least_votes: int = 1
 
     def rules(self) -> Rules:
-        """Return these settings as the rules for `messaging.quorum`."""
+        """Return these settings as the rules for `messaging.quorum.votes`."""
         return Rules(
             two_node=self.two_node,
             wait_for_all=self.wait_for_all,

@@ -1,4 +1,4 @@
-"""Inputs and effects of a node's core: the whole interface between `messaging.node.Node` and the world.
+"""Inputs and effects of a node's core: the whole interface between `messaging.membership.node.Node` and the world.
 
 The daemon performs the effects with sockets and files, the simulator in its own world. The order of effects in the
 returned list matters: a write to disk comes before everything that relies on it.
@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from messaging.config import MessagingConfig
-from messaging.network_state import Finding
-from messaging.quorum import Roll, Wish
+from messaging.quorum.network_state import Finding
+from messaging.quorum.votes import Roll, Wish
 from messaging.types import ConfirmedOff, MessagingEvent, View, ViewId
 
 # --- events ---------------------------------------------------------------------------------------------------------
@@ -103,7 +103,7 @@ class EvidenceChanged:
 
 @dataclass(frozen=True, slots=True)
 class LookedAround:
-    """Whether this node reaches its witnesses (`messaging.network_state`).
+    """Whether this node reaches its witnesses (`messaging.quorum.network_state`).
 
     This event is the answer to `LookAround`. It also comes without a request after each change.
     """
@@ -129,7 +129,7 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class WishMade:
-    """An operator requests to change whose votes count. `messaging.electorate_requests` has checked the request."""
+    """An operator requests to change whose votes count. `messaging.daemon.electorate_requests` has checked the request."""
 
     wish: Wish
 
@@ -188,7 +188,7 @@ class Durable:
     `roll` is the electorate on which the members of a view agreed; None while it is that of the configuration.
     `electors` has the ids, votes and expected votes of the configuration at that time. If an operator changes them, the
     new ones count.
-    `other_off`: the id of the other of two nodes if it is known to be off (`messaging.last_node`), or 0.
+    `other_off`: the id of the other of two nodes if it is known to be off (`messaging.membership.last_node`), or 0.
     """
 
     sequence_ceiling: int

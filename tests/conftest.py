@@ -46,7 +46,7 @@ LONG = frozenset(
         "test_sdk",
         "test_serial_line",
         "test_tools_like_pacemaker",
-        "test_workbench",
+        "test_agent_tester",
     ]
 )
 """Names of the files that take most of the time of the unit tests. They get the marker `long`."""

@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from crm.manual import index, search
+from crm.admin.manual import index, search
 
 FOLDER = Path(__file__).parent / "unit/manual"
 ODD = ("", "the", "constructor __proto__", "<img src=x> (", "Größe İ", "unins", "watchdgo", "won’t start", "node " * 99)

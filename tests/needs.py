@@ -35,14 +35,14 @@ def boothd() -> str:
 
 
 def _namespaces() -> bool:
-    from crm.lab import isolation
-    from crm.lab.layout import Isolation
+    from crm.shell.lab import isolation
+    from crm.shell.lab.layout import Isolation
 
     return isolation.choose("auto").isolation is Isolation.MACHINE
 
 
 def _systemd() -> bool:
-    from crm.lab import systemd_init
+    from crm.shell.lab import systemd_init
 
     return has("root") and not systemd_init.why_not()
 

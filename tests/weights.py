@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
-from agents.weight import NICE
+from agents.common.process.cpu_weight import NICE
 
 AUTOGROUPS = Path("/proc/self/autogroup").exists()
 

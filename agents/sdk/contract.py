@@ -37,7 +37,7 @@ from agents.sdk.state import State
 OK: Final = 0
 UNIMPLEMENTED: Final = 3
 TRACE: Final = "VIGIL_TRACE"
-"""Variable from `agents.trace`: the descriptor of the trace, and the names of secret parameters."""
+"""Variable from `agents.runner.trace`: the descriptor of the trace, and the names of secret parameters."""
 LOOK_S: Final = 0.1
 SHARE: Final = 0.9
 """Part of an action's timeout that a service may take to reach its state. The rest is for reporting a failure."""

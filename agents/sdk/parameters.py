@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final, NewType
 
-from agents.durations import milliseconds
+from agents.common.durations import milliseconds
 from agents.sdk.errors import Misconfigured
 
 Seconds = NewType("Seconds", float)

@@ -1,8 +1,8 @@
 """Writes the trace of a Python agent: its parameters, each line that it runs, its exceptions, and its result.
 
-`agents.trace` has opened the file. An agent may read a secret from anywhere, and change its form. So the trace has no
+`agents.runner.trace` has opened the file. An agent may read a secret from anywhere, and change its form. So the trace has no
 values of variables, no arguments or output of programs, and no texts of exceptions that the agent handles. The exit
-reason, the parameters and the source lines go through `agents.secrecy`. A trace never changes the result of an action.
+reason, the parameters and the source lines go through `agents.common.secrecy`. A trace never changes the result of an action.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, Final
 
-from agents import secrecy
+from agents.common import secrecy
 from agents.sdk.agent import Agent
 from agents.sdk.source import is_agents_code
 from agents.sdk.state import State

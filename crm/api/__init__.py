@@ -1,4 +1,4 @@
 """The local API: JSON in frames over a Unix socket.
 
-`client` and `aio` send requests, `server` answers them, `errors` has the refusals.
+`client` and `aio` send requests, `server` answers them, `agents.common.ipc.errors` has the refusals.
 """

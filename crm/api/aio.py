@@ -18,9 +18,9 @@ from collections.abc import AsyncIterator
 from types import TracebackType
 from typing import Any, Final
 
-from crm.api import errors, wire
+from agents.common.ipc import errors, wire
+from agents.common.ipc.errors import ApiError
 from crm.api.client import DEFAULT_TIMEOUT_S, socket_path
-from crm.api.errors import ApiError
 
 _CHUNK: Final = 256 * 1024
 MAX_WAITING_EVENTS: Final = 10_000

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError, ErrorItem
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError, ErrorItem
 
 LOGIN: Final = "login"
 """Method by which the gateway names the user of its connection."""

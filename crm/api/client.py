@@ -3,14 +3,14 @@
     with Client() as client:
         text = client.call("cib.query", scope="resources")["xml"]
 
-`crm.api.base_client` has the connection. This module adds what needs the CIB: `CIB_user` for a daemon of an
+`agents.common.ipc.client` has the connection. This module adds what needs the CIB: `CIB_user` for a daemon of an
 older version.
 """
 
 from __future__ import annotations
 
-from crm.api import base_client
-from crm.api.base_client import (
+from agents.common.ipc import client
+from agents.common.ipc.client import (
     COMMANDS_FOLDER,
     DEFAULT_RUN_DIR,
     DEFAULT_TIMEOUT_S,
@@ -20,7 +20,7 @@ from crm.api.base_client import (
     acting_user,
     socket_path,
 )
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -40,13 +40,13 @@ __all__ = [
 ]
 
 
-class Client(base_client.Client):
+class Client(client.Client):
     """A connection, opened when it is first needed. A `timeout_s` of None means no limit."""
 
     def _second_try(self, error: ApiError, user: str, method: str, params: dict[str, Any]) -> dict[str, Any]:
         """Return the parameters for a second try if the daemon does not know `as_user`. Raise any other error."""
         if not user or not any(
-            item.code == "unknown-parameter" and item.element == base_client.AS_USER for item in error.items
+            item.code == "unknown-parameter" and item.element == client.AS_USER for item in error.items
         ):
             raise error
         from crm.api import older_daemon  # It loads lxml, and is needed only during an upgrade.

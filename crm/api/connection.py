@@ -3,7 +3,7 @@
 A reader task takes requests. Each request runs in a task of its own, so a slow one blocks no others. Only the writer
 task writes. Limits apply to all data that a client can make the server keep:
 
-- a frame: `wire.MAX_REQUEST_BYTES`;
+- a frame: `agents.common.ipc.wire.MAX_REQUEST_BYTES`;
 - unanswered requests: `MAX_PENDING` (the server then stops reading: the client waits, and nothing is lost);
 - events of a subscription: `MAX_QUEUED_EVENTS`, answers: `MAX_PENDING`. A subscriber that does not read is dropped with
   the reason `slow-client`, since silently missing events would be worse.
@@ -24,7 +24,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from crm.api import errors, wire
+from agents.common.ipc import errors, wire
+from agents.common.ipc.errors import ApiError
 from crm.api.calls import (
     FOR_GATEWAY,
     LOGIN,
@@ -33,7 +34,6 @@ from crm.api.calls import (
     Session,
     not_text,
 )
-from crm.api.errors import ApiError
 from crm.api.name_services import look_up_users
 from crm.api.peer_credentials import identified, with_named_user
 

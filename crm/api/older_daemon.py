@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from crm.api import errors
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.calls import NAMING
-from crm.api.errors import ApiError
 from crm.api.users import groups_of
 from crm.cib import acl, xml
 from crm.cib.acl import Access

@@ -19,7 +19,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from crm.api import errors, wire
+from agents.common.ipc import errors, wire
+from agents.common.ipc.errors import ApiError
 from crm.api.calls import (
     CONSOLE_CHALLENGE,
     CONSOLE_CLOSE,
@@ -46,7 +47,6 @@ from crm.api.connection import (
     Methods,
     SubscriptionHandler,
 )
-from crm.api.errors import ApiError
 from crm.api.name_services import look_up_users
 from crm.api.peer_credentials import group_name, identified, peer_of, with_named_user
 

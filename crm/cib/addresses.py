@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from agents.known import Kind
+from agents.common.known_agents import Kind
 from crm.cib import claims
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader

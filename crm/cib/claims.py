@@ -1,4 +1,4 @@
-"""Applies the table of `agents.known` to a primitive: finds its row, and the folders, ports or addresses that it has.
+"""Applies the table of `agents.common.known_agents` to a primitive: finds its row, and the folders, ports or addresses that it has.
 
 Each value has one spelling here, so that callers can compare texts.
 """
@@ -11,8 +11,8 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from agents import known
-from agents.known import Claim, Kind, Row
+from agents.common import known_agents
+from agents.common.known_agents import Claim, Kind, Row
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -37,7 +37,7 @@ class Claimed(NamedTuple):
 def row_of(settings: Reader, primitive: _Element) -> Row:
     """Return the row of a primitive's agent, which its template may name."""
     agent = settings.definition(primitive)
-    return _FENCE_DEVICE if agent.get("class") == "stonith" else known.row(agent.get("type", ""))
+    return _FENCE_DEVICE if agent.get("class") == "stonith" else known_agents.row(agent.get("type", ""))
 
 
 def uses(settings: Reader, primitive: _Element, row: Row) -> bool:

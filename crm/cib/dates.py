@@ -17,7 +17,7 @@ from datetime import date, timedelta
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
-from agents.durations import iso_seconds, loosely
+from agents.common.durations import iso_seconds, loosely
 from crm.cib.integers import parse_integer, to_integer
 from crm.cib.options import OPERATION_META
 

@@ -7,7 +7,7 @@ To add an option, add a line to its table, and read the value where it has its e
 this is `crm.policy.resources.meta.interpret`, which sets a field of `crm.policy.model.Resource`. For cluster properties
 it is `crm.policy.options`. Other parts ask `crm.cib.settings`, which takes type and default from here.
 
-Then run `pytest tests/unit/shell/test_options_reference.py`, which names everything that is still missing.
+Then run `pytest tests/unit/crm/shell/test_options_reference.py`, which names everything that is still missing.
 """
 
 from __future__ import annotations

@@ -23,8 +23,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import acceptances, certificates, nvpairs, updates, windows, xml
+from crm.cib import nvpairs, windows, xml
 from crm.cib.lenient import truthy
+from crm.cib.records import acceptances, certificates, updates
 from crm.cib.settings import UTILIZATION, Reader
 
 if TYPE_CHECKING:

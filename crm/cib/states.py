@@ -5,7 +5,7 @@ the resource is unseen. Each result then gives a new state, oldest first. Operat
 live migration overrides all of them, because the resource arrives without an operation of its target.
 
 The configuration plays no part. The policy engine adds what depends on it, such as `on-fail` and `failure-timeout`. The
-executor and the interlock follow the operations themselves, and not their history. `tests/unit/cib/test_states.py`
+executor and the interlock follow the operations themselves, and not their history. `tests/unit/crm/cib/test_states.py`
 compares all four.
 """
 
@@ -26,7 +26,7 @@ from crm.cib.history import (
     is_plain_probe,
     sorted_entries,
 )
-from crm.cib.live_migrations import SOURCE
+from crm.cib.records.live_migrations import SOURCE
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from agents.durations import milliseconds
+from agents.common.durations import milliseconds
 
 TRUE: Final = frozenset({"true", "on", "yes", "y", "1"})
 FALSE: Final = frozenset({"false", "off", "no", "n", "0"})

@@ -6,11 +6,11 @@
         for resource in cluster.status().resources:
             print(resource.id, resource.state, *resource.nodes)
 
-The results are messages of crm/gateway/proto/cluster.proto. A client of this version works with every later server.
+The results are messages of crm/api/proto/cluster.proto. A client of this version works with every later server.
 """
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from crm.api.proto.cluster_pb2 import Configuration, Event, Node, Resource, Status, Ticket
 from crm.client.cluster import Cluster
-from crm.gateway.proto.cluster_pb2 import Configuration, Event, Node, Resource, Status, Ticket
 
 __all__ = ["ApiError", "Cluster", "Configuration", "Event", "Node", "Resource", "Status", "Ticket"]

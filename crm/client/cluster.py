@@ -9,8 +9,8 @@ from typing import Any, Final, Literal
 
 import grpc
 
+from crm.api.proto import cluster_pb2 as pb
 from crm.client.connection import Lifeline, credentials, explain, method, open_channel
-from crm.gateway.proto import cluster_pb2 as pb
 
 Warnings = list[pb.ErrorItem]
 DEFAULT_TIMEOUT_S: Final = 60.0
@@ -31,7 +31,7 @@ class Cluster:
     what the change would cost. Tickets are always changed. Nodes of version 0.1.0 ignore this.
 
     Methods that change something return warnings, for example that a change may be lost because there is no quorum.
-    Every method raises ApiError with a `code` from crm.api.errors, such as `unavailable` if the node is lost.
+    Every method raises ApiError with a `code` from agents.common.ipc.errors, such as `unavailable` if the node is lost.
     """
 
     def __init__(

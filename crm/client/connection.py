@@ -18,14 +18,14 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")
 import grpc
 from cryptography import x509
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.certificates import Credentials, Role, server_name
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.api import grpc_errors
+from crm.api.proto import cluster_pb2 as pb
 from crm.client import hosts as addresses
 from crm.client.hosts import DEFAULT_PORT as DEFAULT_PORT  # programs may import it from here
-from crm.credentials import CredentialsError, load
-from crm.gateway import faults
-from crm.gateway.proto import cluster_pb2 as pb
+from crm.config.certificates import Credentials, Role, server_name
+from crm.config.credentials import CredentialsError, load
 
 ENV_CERTIFICATE: Final = "VIGIL_CERTIFICATE"
 CONNECT_LIMIT_S: Final = 5.0
@@ -105,7 +105,10 @@ def _open(host: str, found: Credentials) -> grpc.Channel:
             pass
     except grpc.RpcError as error:
         channel.close()
-        if error.code() is grpc.StatusCode.DEADLINE_EXCEEDED and faults.from_trailer(error.trailing_metadata()) is None:
+        if (
+            error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+            and grpc_errors.from_trailer(error.trailing_metadata()) is None
+        ):
             raise ApiError(errors.UNAVAILABLE, f"{host}: {addresses.NO_ANSWER.format(port=port)}") from None
         raise explain(error, host) from None
     return channel
@@ -177,7 +180,7 @@ def _channel(target: str, found: Credentials) -> grpc.Channel:
 
 def explain(error: grpc.RpcError, host: str) -> ApiError:
     """Return an ApiError for a failed call. A refusal by the gateway is returned unchanged."""
-    said = faults.from_trailer(error.trailing_metadata())
+    said = grpc_errors.from_trailer(error.trailing_metadata())
     if said is not None:
         return said
     details = str(error.details())

@@ -6,8 +6,8 @@ import ipaddress
 import re
 from typing import Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 
 DEFAULT_PORT: Final = 5412
 MAX_PORT: Final = 65535

@@ -18,10 +18,10 @@ from typing import Any, Final
 
 import grpc
 
-from crm.api import wire
-from crm.certificates import Credentials
+from agents.common.ipc import wire
+from crm.api.proto import cluster_pb2 as pb
 from crm.client.connection import Lifeline, method, open_channel
-from crm.gateway.proto import cluster_pb2 as pb
+from crm.config.certificates import Credentials
 
 CHUNK_BYTES: Final = 64 * 1024
 

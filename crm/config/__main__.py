@@ -18,7 +18,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from agents.output import accept_every_character
+from agents.common.process.output import accept_every_character
 from crm.config import Config, ConfigError, load, loads
 from crm.config.adopt import adopt
 from crm.config.edit import edit, parse_change

@@ -18,7 +18,7 @@ from typing import Final
 
 from crm.config.addresses import ip_address, parse_endpoint
 from crm.config.model import ABSENT, Config
-from crm.resolved import FILE
+from crm.config.resolved import FILE
 
 LIMIT_S: Final = 5.0
 """Time for all look-ups together."""

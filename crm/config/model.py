@@ -90,7 +90,7 @@ class PingGroup:
 
 @dataclass(frozen=True, slots=True)
 class TieBreaker:
-    """A tie-breaker. With `votes` 0, it only decides even splits. `prefer`: see `messaging.tiebreak.preference`."""
+    """A tie-breaker. With `votes` 0, it only decides even splits. `prefer`: see `messaging.quorum.preference`."""
 
     type: str = "none"
     targets: tuple[str, ...] = ()

@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import count, islice
 from typing import Final, NamedTuple
 
-from agents import known
+from agents.common import known_agents
 from crm.config.model import DEFAULT_GATEWAY_PORT, DEFAULT_METRICS_PORT, DEFAULT_PORT, Config
 
 INVITATION: Final = 5411
 RESERVED: Final = frozenset((3121, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT)).union(
-    *known.peer_ports()
+    *known_agents.peer_ports()
 )
 """The default ports of remote nodes, invitations, network API, arbiter, web console, metrics, and agents."""
 
@@ -30,7 +30,7 @@ def between_nodes(config: Config) -> list[Port]:
     ends = (each for node in config.nodes for each in zip(config.links, node.endpoints, strict=False))
     numbers = {end.port for link, end in ends if link.mode != "serial"}
     links = [Port(str(each), protocol) for each in sorted(numbers) for protocol in ("tcp", "udp")]
-    of_agents = (f"{each[0]}-{each[-1]}" if len(each) > 1 else str(each[0]) for each in known.peer_ports())
+    of_agents = (f"{each[0]}-{each[-1]}" if len(each) > 1 else str(each[0]) for each in known_agents.peer_ports())
     return [*links, *(Port(each, "tcp") for each in (str(INVITATION), *of_agents))]
 
 

@@ -15,7 +15,7 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from crm.console.commands import Command, understood
-from crm.verbs.status.remedy import Step, line_of
+from crm.health.remedy import Step, line_of
 
 _ANYWHERE: Final = "on a node of the cluster"
 _COMMAND: Final = re.compile(

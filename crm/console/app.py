@@ -17,9 +17,9 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.commands.resources import FOREVER
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.resources import FOREVER
 from crm.console import configuring
 from crm.console.commands import understand
 from crm.console.html import STATIC

@@ -11,17 +11,17 @@ from functools import cached_property, lru_cache, partial
 from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Any, Final
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
 from crm.cib import xml
-from crm.console.deeds import MAX_NAMED, Deed, deeds
-from crm.events import causes
+from crm.console.change_summary import MAX_NAMED, ChangeSummary, deeds
+from crm.core.events import causes
+from crm.health.status.given_reason import reason_in
 from crm.policy.reasons.words import listed
-from crm.verbs.status.given_reason import reason_in
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 SOON_S: Final = 1800
 """Time in seconds after a change within which a failure may be its consequence."""
@@ -45,7 +45,7 @@ class Change:
     written: int
     user: str
     reason: str
-    deeds: tuple[Deed, ...]
+    deeds: tuple[ChangeSummary, ...]
 
     @property
     def what(self) -> str:
@@ -134,7 +134,7 @@ class Changes:
         return self.leading_to(number) if re.fullmatch(r"\d+\.\d+\.0", number) else None
 
     def beginning(self, hold: str) -> Change | None:
-        """Return the recent change that began a move, a ban or a maintenance (`Deed.holds`)."""
+        """Return the recent change that began a move, a ban or a maintenance (`ChangeSummary.holds`)."""
         recent = self._each(self._steps[:MAX_SEARCHED])
         return next((each for each in recent if any(deed.holds == hold for deed in each.deeds)), None)
 

@@ -24,12 +24,12 @@ from urllib.parse import urlsplit
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.process.log_limit import limit_log
 from crm.console.app import application
 from crm.console.daemon import Daemon
 from crm.console.web import Console
-from messaging.log_limit import limit_log
 
 PORT: Final = 5414
 ASK_AGAIN_S: Final = 1.0

@@ -1,7 +1,7 @@
 """Parse the `crm` commands that the buttons of the console stand for.
 
 Theory of operation. A page has no actions of its own. It has command lines, such as `crm resource move web n2 2h`, and
-`understand` finds the value of `crm.commands` for each. The page shows its review, and applies it when the user agrees.
+`understand` finds the value of `crm.admin.commands` for each. The page shows its review, and applies it when the user agrees.
 So users learn the commands from the console, and each proposal of `crm why` can be a button.
 """
 
@@ -12,20 +12,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.commands import command
-from crm.commands.apply import apply, fresh_review
-from crm.commands.catalogue import FORMS
-from crm.commands.costs import NOT_FORCED, Client, Refused, Stance, sentences
-from crm.commands.forms import Form
-from crm.commands.resources import Placement
-from crm.commands.values import SetValue
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands import command
+from crm.admin.commands.catalogue import FORMS
+from crm.admin.commands.costs import NOT_FORCED, Client, Refused, Stance, sentences
+from crm.admin.commands.forms import Form
+from crm.admin.commands.resources import Placement
+from crm.admin.commands.values import SetValue
 from crm.console.jobs import Awaited
+from crm.forecast.review.apply import apply, fresh_review
 
 if TYPE_CHECKING:
-    from crm.commands.review import Review
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
+    from crm.forecast.review.command import Review
 
 PROGRAM: Final = "console"
 _REFUSED: Final = Client.CONSOLE.kinds(Stance.REFUSES)
@@ -87,7 +87,9 @@ class Command:
 
     def review(self, target: Target) -> Review:
         """Return the steps and costs. Raise ApiError if the command would be refused."""
-        from crm.commands.review import review  # The policy engine needs much memory, and most pages do without it.
+        from crm.forecast.review.command import (
+            review,  # The policy engine needs much memory, and most pages do without it.
+        )
 
         found = review(self.permitted(), target)
         try:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from crm.api.errors import ApiError
-from crm.console.unfinished import UNFINISHED, Unfinished
+from agents.common.ipc.errors import ApiError
+from crm.console.unsent_forms import UNFINISHED, UnsentForms
 from crm.console.web import redirect, visitor_in, visitor_of
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 def install(app: web.Application, console: Console, at: Callable[[str, str], Handler]) -> None:
     """Add the pages to the application. `at` returns the handler for a function of a module in `crm.console.pages`."""
-    app[UNFINISHED] = Unfinished()
+    app[UNFINISHED] = UnsentForms()
     app.middlewares.append(keep_entries)
     app.add_routes(
         [

@@ -9,15 +9,15 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from agents.heap import Heap
-from crm.api import errors
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.process.heap import Heap
+from crm.admin.verbs.target import Cluster
 from crm.api.aio import AsyncClient
-from crm.api.errors import ApiError
 from crm.api.server import CONSOLE_CHALLENGE, CONSOLE_CLOSE, CONSOLE_OPEN, CONSOLE_START, LOGIN
-from crm.verbs.target import Cluster
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 T = TypeVar("T")
 MAX_VERBS: Final = 4
@@ -95,7 +95,7 @@ class Daemon:
             pass
 
     async def verb(self, session: str, verb: Callable[[Target], T]) -> T:
-        """Run a function of `crm.verbs` in the name of the user, in a thread."""
+        """Run a function of `crm.admin.verbs` in the name of the user, in a thread."""
         self._heap.worked()
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._ask, session, verb, ANSWER_LIMIT_S)
 
@@ -130,7 +130,7 @@ class Daemon:
 
 
 class UserTarget:
-    """The live cluster as a target of `crm.verbs`, for one user. Nothing is connected before the first call."""
+    """The live cluster as a target of `crm.admin.verbs`, for one user. Nothing is connected before the first call."""
 
     def __init__(
         self,

@@ -16,32 +16,32 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from agents.types import AgentError, AgentId
-from crm.api import errors
-from crm.api.errors import ApiError
+from crm.admin.commands.costs import Client, Kind, Stance, sentences
+from crm.admin.editing import difference, edited_text
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.edited_text import EditConflictError
+from crm.admin.editing.grammar import statements
+from crm.admin.editing.rollback import rolled_back
+from crm.admin.editing.undo import undone
+from crm.admin.verbs import values
+from crm.admin.verbs.secrecy import Secrets, marked_by
+from crm.admin.verbs.target import conditional_commit
 from crm.cib import ownership, xml
-from crm.commands.costs import Client, Kind, Stance, sentences
-from crm.commands.review import Review
 from crm.console.forms import entries as forms
 from crm.console.forms.entries import Entries
 from crm.console.forms.model import FieldError
-from crm.editing import difference, edited_text
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.edited_text import EditConflictError
-from crm.editing.grammar import statements
-from crm.editing.review import plan
-from crm.editing.rollback import rolled_back
-from crm.editing.undo import undone
-from crm.verbs import values
-from crm.verbs.secrecy import Secrets, marked_by
-from crm.verbs.target import conditional_commit
-from crm.work import driver
-from crm.work.plan import Report, Tell, Work
+from crm.forecast.review import plan
+from crm.forecast.review.command import Review
+from crm.workflows.driver import driver
+from crm.workflows.driver.plan import Report, Tell, Work
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 CLIENT = "console"
 
@@ -66,7 +66,7 @@ class Draft:
     new: bool = False
     """True if the text only creates objects. It then replaces none."""
     seen: Mapping[str, str] | None = None
-    """The objects when the editor of the whole text was opened (`crm.editing.edited_text`)."""
+    """The objects when the editor of the whole text was opened (`crm.admin.editing.edited_text`)."""
     entries: Entries | None = None
     undo: int = 0
     """The version that a change has made out of `version`. Only this change is taken back."""

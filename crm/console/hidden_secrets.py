@@ -8,7 +8,7 @@ the user can continue to edit has a mark such as `******1` in place of each secr
 A sealed draft also names its session, encrypted with a key that only this process has (`sealed_in`). So the console can
 tell whose draft it is after the session has ended.
 
-`agents.secrecy` says what is secret.
+`agents.common.secrecy` says what is secret.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
-from agents import secrecy
-from agents.secrecy import HIDDEN
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common import secrecy
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.secrecy import HIDDEN
 from crm.console.drafts import Draft
 from crm.console.forms.entries import Entries
 

@@ -12,11 +12,11 @@ from typing import Any, Final
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
+from crm.admin.verbs.replicas.replication import size_text
 from crm.api.client import MAX_REASON
 from crm.console.advice import advice, offer_of
-from crm.verbs.replication import size_text
-from crm.verbs.status.headline import Health
-from crm.verbs.status.served import last_served
+from crm.health.status.headline import Health
+from crm.health.status.last_served import last_served
 
 FOLDER: Final = Path(__file__).parent / "templates"
 STATIC: Final = Path(__file__).parent / "static"

@@ -12,17 +12,17 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from crm.api import errors
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.lifecycle import settle
 from crm.api.client import MAX_REASON
-from crm.api.errors import ApiError
-from crm.verbs.lifecycle import settle
-from crm.work.plan import Report, Tell
+from crm.workflows.driver.plan import Report, Tell
 
 if TYPE_CHECKING:
-    from crm.commands.outcome import Miss
-    from crm.commands.review import Review
+    from crm.admin.verbs.target import Target
     from crm.console.daemon import Daemon
-    from crm.verbs.target import Target
+    from crm.forecast.review.command import Review
+    from crm.forecast.review.outcome import Miss
 
 MAX_JOBS: Final = 200
 """Maximum number of actions that are kept. The outcome of older ones is not known any more."""
@@ -168,7 +168,7 @@ class Jobs:
 
 
 def _miss(target: Target, change: Review) -> Miss | None:
-    from crm.commands import outcome  # The policy engine needs much memory, and most pages do without it.
+    from crm.forecast.review import outcome  # The policy engine needs much memory, and most pages do without it.
 
     try:
         outcome.confirm(target, change)

@@ -22,20 +22,20 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.tickets import Ticket, tickets_in
 from crm.cib import addresses, xml
 from crm.cib.windows import Window, windows
-from crm.verbs.status.headline import Headline, Health, headline
-from crm.verbs.status.merge import is_enough, merged
-from crm.verbs.status.model import ClusterStatus
-from crm.verbs.status.read import read
-from crm.verbs.tickets import Ticket, tickets_in
+from crm.health.status.headline import Headline, Health, headline
+from crm.health.status.merge import is_enough, merged
+from crm.health.status.model import ClusterStatus
+from crm.health.status.read import read
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.api.aio import AsyncClient
     from crm.console.daemon import Daemon
-    from crm.verbs.target import Target
 
 SETTLE_S: Final = 0.1
 """Minimum pause in seconds between two statuses. One status is enough for a burst of events."""

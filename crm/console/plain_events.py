@@ -1,6 +1,6 @@
 """Describes records of the event log for readers who have never operated a cluster.
 
-Theory of operation. `crm.events.words` has the sentences of the log, with technical terms. This module replaces the
+Theory of operation. `crm.core.events.words` has the sentences of the log, with technical terms. This module replaces the
 sentences that newcomers may misunderstand. All other records keep the sentence of the log. This module has no I/O.
 """
 
@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from crm.events import words
+from crm.core.events import words
 
 Record = Mapping[str, Any]
 _OF_RESOURCE: Final = re.compile(r"^(start|stop|restart|move|migrate|promote|demote|reload) (\S+)(?= )")

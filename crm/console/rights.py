@@ -10,22 +10,22 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands import resources
+from crm.admin.commands.command import ANYBODY
+from crm.admin.commands.switchover import Switchover
+from crm.admin.verbs.xmltext import quoted
 from crm.cib import difference, xml
-from crm.commands import resources
-from crm.commands.command import ANYBODY
-from crm.commands.switchover import Switchover
 from crm.console.changes import Change, version
 from crm.console.commands import understand
-from crm.verbs.xmltext import quoted
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+    from crm.admin.verbs.target import Target
     from crm.console.live import Snapshot
     from crm.console.pages.buttons import Button
-    from crm.verbs.target import Target
 
 _QUESTIONS: Final = frozenset(("cib.query", "cib.version", "attribute.query", "status", "membership"))
 _OF_STATUS: Final = frozenset(("attribute.update", "resource.refresh"))

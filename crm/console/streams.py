@@ -17,7 +17,7 @@ from typing import Final
 
 from aiohttp import hdrs, web
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
 from crm.console.daemon import SessionOverError
 from crm.console.live import ALIVE, Page, Viewer, event
 from crm.console.web import Console, Visitor, check_form

@@ -22,15 +22,15 @@ from urllib.parse import urlencode
 from aiohttp import web
 from markupsafe import Markup
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.manual.site import installed_site
+from crm.admin.verbs.logins import login_links
 from crm.console.daemon import Daemon, SessionOverError
 from crm.console.html import Html
 from crm.console.jobs import Jobs
 from crm.console.live import ASK_AGAIN_S, Page, Snapshot, Watches, digest, take
 from crm.console.proxies import Network
-from crm.manual.site import installed_site
-from crm.verbs.logins import login_links
 
 COOKIE: Final = web.AppKey("cookie", str)
 """Name of the cookie with the session. Each cluster has its own, since browsers give cookies to all ports of a host."""

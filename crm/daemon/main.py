@@ -1,7 +1,7 @@
 """`python -m crm.daemon --config RUN_DIR/resolved.json`: the crm daemon of one node.
 
 The order of this file matters: the policy worker is forked as soon as what both share is loaded (the interpreter, lxml
-and `worker.SHARED`), and before the modules that only crm needs. Exit status: 0 after leaving the cluster, 1 after an
+and `scheduler.worker.SHARED`), and before the modules that only crm needs. Exit status: 0 after leaving the cluster, 1 after an
 internal error, 78 (EX_CONFIG) when the configuration or a folder cannot be used.
 """
 
@@ -17,15 +17,15 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
-from agents import weight
-from agents.dataclass_cache import kept
-from agents.syscalls import release_free_memory
-from crm.daemon import worker
-from messaging.config_option import RESOLVED, config_option
+from agents.common.linux.syscalls import release_free_memory
+from agents.common.process import cpu_weight
+from agents.common.process.config_option import RESOLVED, config_option
+from agents.common.process.dataclass_cache import kept
+from crm.daemon.scheduler import worker
 
 if TYPE_CHECKING:
-    from crm.daemon.node import Node
-    from crm.daemon.settings import DaemonSettings
+    from crm.daemon.base.settings import DaemonSettings
+    from crm.daemon.node.assembly import Node
 
 EX_CONFIG = 78
 _GC_THRESHOLD = 50_000
@@ -40,7 +40,7 @@ def main(argv: list[str] | None = None) -> int:
     pid, channel = worker.fork()
 
     with kept("crm-settings"):
-        from crm.daemon.settings import SettingsError, load
+        from crm.daemon.base.settings import SettingsError, load
 
     try:
         settings = load(Path(config))
@@ -55,16 +55,16 @@ def main(argv: list[str] | None = None) -> int:
     from concurrent.futures import ThreadPoolExecutor
 
     with kept("crm"):
-        from agents.heap import Heap
+        from agents.common.process.heap import Heap
+        from crm.daemon.base.forkserver import serve as serve_commands
         from crm.daemon.methods import register
-        from crm.daemon.node import Node
-        from crm.daemon.observing import Observers
-        from crm.daemon.policy_client import PolicyClient
-        from crm.daemon.warm import serve as serve_commands
+        from crm.daemon.node.assembly import Node
+        from crm.daemon.observers.assembly import Observers
+        from crm.daemon.scheduler.client import PolicyClient
 
     async def serve() -> int:
         loop = asyncio.get_running_loop()
-        loop.set_default_executor(ThreadPoolExecutor(initializer=weight.pass_on))  # Changes wait for their writes.
+        loop.set_default_executor(ThreadPoolExecutor(initializer=cpu_weight.pass_on))  # Changes wait for their writes.
         policy = PolicyClient(lambda number, graph, error: node.on_decided(number, graph, error), pid, channel)
         node = Node(settings, policy)
         loop.set_exception_handler(lambda _, context: _on_loop_error(node, context))
@@ -105,8 +105,8 @@ def _on_loop_error(node: Node, context: dict[str, object]) -> None:
 
 
 def _start_log(settings: DaemonSettings) -> None:
-    from crm.daemon.settings import SettingsError
-    from messaging import logs
+    from agents.common.process import logs
+    from crm.daemon.base.settings import SettingsError
 
     try:
         logs.start("crm", settings.log_file, settings.log_level)
@@ -116,7 +116,7 @@ def _start_log(settings: DaemonSettings) -> None:
 
 def _prepare(settings: DaemonSettings) -> None:
     """Create the folders that this daemon writes to, and set the process name that `ps` shows."""
-    from crm.daemon.settings import SettingsError
+    from crm.daemon.base.settings import SettingsError
 
     for folder in (settings.run_dir, settings.state_dir):
         try:

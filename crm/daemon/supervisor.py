@@ -36,13 +36,13 @@ import signal
 import sys
 import time
 
-from agents import weight
-from agents.syscalls import pidfd_open, pidfd_send_signal
-from crm.daemon.corosync_unit import follow_corosync
-from crm.resolved import Kept, write_file
-from messaging.config_option import config_option
-from messaging.journalstream import is_journal
-from messaging.realtime import PRIORITY, RESTART_PRIORITY, raise_priority
+from agents.common.linux.syscalls import pidfd_open, pidfd_send_signal
+from agents.common.process import cpu_weight
+from agents.common.process.config_option import config_option
+from agents.common.process.journalstream import is_journal
+from agents.common.process.realtime import PRIORITY, RESTART_PRIORITY, raise_priority
+from crm.config.resolved import Kept, write_file
+from crm.daemon.base.corosync_unit import follow_corosync
 
 TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
 if TYPE_CHECKING:
@@ -125,7 +125,7 @@ class Child:
                 self._become_child()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
-        weight.pass_on(self.pid)
+        cpu_weight.pass_on(self.pid)
         if self.fate:
             # The peers and the watchdog count down already. On a busy machine, the start of Python can take longer.
             with contextlib.suppress(OSError):  # messaging logs that it has no real-time priority
@@ -392,7 +392,7 @@ def _validate(config: str) -> str:
     try:
         command = [sys.executable, "-m", "crm.config", "resolve", config, "--output", written]
         pid = os.posix_spawn(command[0], command, os.environ, file_actions=[(os.POSIX_SPAWN_DUP2, 2, 1)])
-        weight.pass_on(pid)
+        cpu_weight.pass_on(pid)
         _, raw = os.waitpid(pid, 0)
         if os.waitstatus_to_exitcode(raw) != 0:
             raise Fatal(f"{config} is not usable, see above", EX_CONFIG)
@@ -427,7 +427,7 @@ def main(argv: list[str] | None = None) -> int:
     # Signals stay blocked until all children are known: a stop during the start also ends what an earlier vigild left
     # running.
     signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
-    raised = weight.raise_daemon()
+    raised = cpu_weight.raise_daemon()
     try:
         resolved = resolve(config)
         with open(resolved, encoding="utf-8") as file:  # noqa: PTH123

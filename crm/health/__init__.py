@@ -1,4 +1,4 @@
-"""Says what a finding is, and what each code means (sans-I/O). `crm.verbs.status` makes the findings.
+"""Says what a finding is, and what each code means (sans-I/O). `crm.health.status` makes the findings.
 
 row       the columns of the table
 codes     the codes, and the table with one row for each

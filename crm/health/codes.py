@@ -11,8 +11,8 @@ from enum import StrEnum
 from functools import partial
 from typing import Final
 
+from crm.health.remedy import NOTHING, Step
 from crm.health.row import After, Effect, Evidence, Heading, Health, Impact, InUpdate, Level, Patience, Row
-from crm.verbs.status.remedy import NOTHING, Step
 
 
 class Code(StrEnum):

@@ -12,8 +12,8 @@ from dataclasses import KW_ONLY, dataclass, replace
 from typing import Final, NamedTuple
 
 from crm.health.codes import Code, row_of
+from crm.health.remedy import NOTHING, Remedy
 from crm.health.row import Effect, Health, Impact, Level, Row
-from crm.verbs.status.remedy import NOTHING, Remedy
 
 _DIGITS_OF_ID: Final = 8
 _IN_JSON: Final = (

@@ -6,7 +6,7 @@ from dataclasses import KW_ONLY, dataclass
 from enum import Enum, Flag, StrEnum, auto
 from typing import Final
 
-from crm.verbs.status.remedy import Remedy, Step
+from crm.health.remedy import Remedy, Step
 
 LOG: Final = "journalctl -u vigild"
 _READ_THE_LOG: Final = Step("The log has the details", LOG)
@@ -78,7 +78,7 @@ class Effect(StrEnum):
 
 
 class Evidence(Enum):
-    """What must be observed before a finding that has vanished counts as repaired (`crm.alerts.evidence`)."""
+    """What must be observed before a finding that has vanished counts as repaired (`crm.health.alerts.resolution`)."""
 
     CLUSTER = auto()
     """Nothing: configuration and membership are always known."""

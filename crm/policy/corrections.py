@@ -21,8 +21,8 @@ from crm.policy.actions.probes import restarting_guests, spared_guests
 from crm.policy.graph import GraphWriter
 from crm.policy.history.fencing import container_of
 from crm.policy.model import Node, Resource
+from crm.policy.ordering.futile_restarts import pointless_restarts
 from crm.policy.ordering.migrations import delay_migrations
-from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.unexpected import kept_despite_restart
 from crm.policy.ordering.unpaired import has_needless_ban

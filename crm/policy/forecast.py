@@ -16,9 +16,8 @@ from lxml.etree import _Element
 
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.agent_values.effects import Effects
+from crm.policy.decision_limit import DecisionLimit
 from crm.policy.model import Clone, NodeKind, Primitive
-from crm.policy.rounds import MAX_ROUNDS as MAX_ROUNDS
-from crm.policy.rounds import Rounds
 from crm.policy.schedule import Transition, schedule
 from crm.policy.simulate import StatusSection, execute
 
@@ -51,7 +50,7 @@ def rounds(
     before such a change. `masked`: see `schedule`. `unfenceable`: nodes whose fencing never ends. `Effects` explains
     `earlier`, `lost` and `hopeful`.
     """
-    limit, agents = Rounds(), None
+    limit, agents = DecisionLimit(), None
     while True:
         transition = first or schedule(cib, now, masked=masked)
         agents = agents or Effects(transition.state, earlier, lost, hopeful=hopeful)

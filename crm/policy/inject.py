@@ -14,7 +14,7 @@ from lxml.etree import SubElement, _Element
 from crm.cib.clones import is_unique
 from crm.cib.history import result_attributes
 from crm.cib.lenient import truthy
-from crm.cib.live_migrations import SOURCE
+from crm.cib.records.live_migrations import SOURCE
 from crm.policy.graph import FEATURE_SET
 from crm.policy.values import parse_integer, to_integer
 

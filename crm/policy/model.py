@@ -302,7 +302,7 @@ class Primitive(Resource):
     leftover_container: str | None = (
         None  # removed connection: what history says it was launched by (spec: Removed resources)
     )
-    spared_on: tuple[Node, ...] = ()  # a deleted resource: where it runs on (in maintenance, or see `namesakes`)
+    spared_on: tuple[Node, ...] = ()  # a deleted resource: where it runs on (in maintenance, or see `renamed_services`)
     reconnect_interval_ms: int = 0
     allow_migrate: bool = False
     start_pending: bool = False

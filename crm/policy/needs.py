@@ -13,10 +13,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from agents import known
+from agents.common import known_agents
 from crm.cib import claims
 from crm.cib.settings import Reader
-from crm.policy import parts
+from crm.policy import service_parts
 from crm.policy.model import INFINITY, Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
 from crm.policy.values import parse_boolean, parse_integer, parse_score, truthy
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 OPTION: Final = "await-needs"
 CLOCKS_DIFFER_S: Final = 5
 """A start that lies further in the future comes from a wrong clock. It must not excuse failures until then."""
-_STORAGE: Final = (known.Kind.MOUNT_POINT, known.Kind.VOLUME_GROUP, known.Kind.DRBD_RESOURCE)
+_STORAGE: Final = (known_agents.Kind.MOUNT_POINT, known_agents.Kind.VOLUME_GROUP, known_agents.Kind.DRBD_RESOURCE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +79,7 @@ def _read(cib: _Element, services: set[str]) -> Iterator[Need]:
     mirrors = {
         top.get("id")
         for top in cib.iterfind("configuration/resources/clone")
-        if any(claims.uses(settings, each, known.FOLDERS) for each in top.iter("primitive"))
+        if any(claims.uses(settings, each, known_agents.FOLDERS) for each in top.iter("primitive"))
     }
     for order in cib.iterfind("configuration/constraints/rsc_order[@first]"):
         service, needed, action = order.get("then", ""), order.get("first", ""), order.get("first-action", "start")
@@ -111,7 +111,7 @@ def beside(state: ClusterState, service: Resource) -> list[Resource]:
 
 
 def is_storage(rsc: Resource) -> bool:
-    return all(any(map(known.row(leaf.type).claim, _STORAGE)) for leaf in rsc.leaves())
+    return all(any(map(known_agents.row(leaf.type).claim, _STORAGE)) for leaf in rsc.leaves())
 
 
 def serves(service: Resource) -> bool:
@@ -129,7 +129,7 @@ def lacking(state: ClusterState) -> dict[str, list[str]]:
 
 def services_of(state: ClusterState, needs: Iterable[Need]) -> list[str]:
     """Return the whole services behind some needs, each once."""
-    owners, tops = parts.owners(state.cib), (state.by_id[each.needed].outermost.id for each in needs)
+    owners, tops = service_parts.owners(state.cib), (state.by_id[each.needed].outermost.id for each in needs)
     return list(dict.fromkeys(owners.get(top, top) for top in tops))
 
 
@@ -158,7 +158,7 @@ def members(rsc: Resource) -> list[Primitive]:
     leaves = rsc.leaves()
     for place, leaf in enumerate(leaves if isinstance(rsc, Group) else ()):
         if leaf.meta.get("target-role", "").lower() == "stopped":
-            only_checks = all(each.agent == known.SERVICE_CHECK.name for each in leaves[place:])
+            only_checks = all(each.agent == known_agents.SERVICE_CHECK.name for each in leaves[place:])
             return leaves[:place] if place and only_checks else leaves
     return leaves
 

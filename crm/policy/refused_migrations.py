@@ -1,7 +1,7 @@
 """Leaves a healthy service on its source after its live migration has failed (spec: A refused migration).
 
 Theory of operation. Pacemaker stops such a service and starts it on the target, which reboots a virtual machine that
-nothing was wrong with. Here the DC first looks at the source (`crm.policy.occasions`). If the service runs there, the
+nothing was wrong with. Here the DC first looks at the source (`crm.policy.reprobe_triggers`). If the service runs there, the
 failure causes no recovery. It still counts, and the status shows its reason.
 
 The same migration would fail again. So if a plan has another one, the plan is made again with the service blocked on

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from lxml import etree
 
-from agents import known
+from agents.common import known_agents
 from crm.cib import claims
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
@@ -49,6 +49,6 @@ def meters(cib: etree._Element) -> Iterator[tuple[str, str]]:
     """Yield the id of each `ocf:vigil:Replication`, with the id of the database that it measures."""
     settings = Reader.agreed(cib)
     for meter in cib.iterfind("configuration/resources//primitive"):
-        if claims.row_of(settings, meter) is known.METER:
+        if claims.row_of(settings, meter) is known_agents.METER:
             for holder in dict.fromkeys((meter, settings.definition(meter))):
                 yield from ((str(meter.get("id")), each) for each in settings.possible(holder, PARAMETERS, "resource"))

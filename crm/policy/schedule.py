@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 from crm.policy import refused_migrations
 from crm.policy.actions.collective import create_actions
 from crm.policy.actions.definitions import DefinitionCheck, clear_removed
+from crm.policy.actions.delayed_connections import await_unreached
 from crm.policy.actions.fencing import create_fencing
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
@@ -31,17 +32,15 @@ from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.successors import await_removed, mark_unseen_stops
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
-from crm.policy.actions.unreached import await_unreached
 from crm.policy.assign import assign
 from crm.policy.assign.identity import alike_unique_clones, keep_running_instances
-from crm.policy.assign.newcomers import with_newcomers_banned
+from crm.policy.assign.new_members import with_newcomers_banned
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
 from crm.policy.corrections import MAX_ROUNDS, Corrections, Stage
 from crm.policy.graph import GraphWriter
 from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem
-from crm.policy.namesakes import with_namesakes_banned
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
 from crm.policy.ordering.migrations import finish_despite_aborts
@@ -51,6 +50,7 @@ from crm.policy.ordering.unpaired import with_unpaired_banned
 from crm.policy.ordering.unprobed import await_probes
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
+from crm.policy.renamed_services import with_namesakes_banned
 from crm.policy.render.summary import Summary, summarize
 from crm.policy.state import unpack
 from crm.policy.unfit import with_unfit_avoided

@@ -18,7 +18,7 @@ from lxml.etree import SubElement, _Element
 
 from crm.cib.digest import digested_parameters, operation_digest
 from crm.cib.history import WITH_PENDING, pending_entries, result_attributes
-from crm.cib.live_migrations import SOURCE
+from crm.cib.records.live_migrations import SOURCE
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.graph import FEATURE_SET
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure

@@ -1,6 +1,6 @@
 """Lists the checks with which one member keeps looking for resources on nodes where they do not run.
 
-Theory of operation. A check is a look that records nothing (`crm.controller.spares`). A member checks itself and the
+Theory of operation. A check is a look that records nothing (`crm.core.controller.spare_checks`). A member checks itself and the
 remote nodes that are connected to it. The list also has the resources that run there now, because they may have left
 by their turn. So it stays valid while resources move. Checks respect `resource-discovery`, `enable-startup-probes`,
 maintenance and `is-managed`.
@@ -14,12 +14,12 @@ from __future__ import annotations
 from typing import Final
 
 from crm.cib.history import NOT_RUNNING
-from crm.cib.looks import STRETCH, WANTED, Keep
+from crm.cib.records.reprobes import STRETCH, WANTED, Keep
 from crm.policy.graph import GraphWriter
 from crm.policy.hosts import is_allowed, lowest_scores
-from crm.policy.looks import is_sought, new_look
 from crm.policy.model import Node
-from crm.policy.occasions import Situation
+from crm.policy.reprobe_triggers import Situation
+from crm.policy.reprobes import is_sought, new_look
 from crm.policy.schedule import Transition
 
 FREE_CHECKS: Final = 100

@@ -18,14 +18,14 @@ from crm.cib.nvpairs import META
 from crm.policy.configuration import Configuration
 from crm.policy.digests import DigestStore
 from crm.policy.history.attempts import missing_machines, prolong_failures
-from crm.policy.history.excuses import excuse_failures, postponed_retries, tolerated_checks
+from crm.policy.history.dependency_outages import excuse_failures, postponed_retries, tolerated_checks
 from crm.policy.history.reader import Reader
 from crm.policy.history.unpack import read_status
 from crm.policy.model import ClusterState, Primitive, Resource
-from crm.policy.namesakes import spare_former_instances
 from crm.policy.nodes import read_nodes
 from crm.policy.opconfig import Operations
 from crm.policy.options import is_quorate, read_options
+from crm.policy.renamed_services import spare_former_instances
 from crm.policy.resources.unpack import Builder
 from crm.policy.tags import read_tags
 from crm.policy.tickets import apply_tickets

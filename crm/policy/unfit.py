@@ -1,6 +1,6 @@
 """Keeps services off the nodes that cannot give them their network, disks or processes (spec: Unfit nodes).
 
-Theory of operation. The nodes publish their faults (`crm.cib.node_faults`). For a service with `leave-unfit-node`, a
+Theory of operation. The nodes publish their faults (`crm.cib.records.node_faults`). For a service with `leave-unfit-node`, a
 fault becomes a location ban, like the health of a node. But leaving must never make things worse. So the bans are tried
 first, and count only if all resources that had a place still have one, and each new primary has its data. Otherwise
 weaker bans are tried, and at last none. Resources that colocations tie together are judged together. Meanwhile the
@@ -19,9 +19,9 @@ from dataclasses import replace
 from enum import Flag, auto
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import node_faults
-from crm.cib.node_faults import Fault, Kind, Phase
-from crm.policy import parts
+from crm.cib.records import node_faults
+from crm.cib.records.node_faults import Fault, Kind, Phase
+from crm.policy import service_parts
 from crm.policy.assign import assign
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.history.fencing import can_fence, request_fencing
@@ -199,7 +199,7 @@ class _Trials:
         harmed = self._harmed(trial)
         saved = [each for each in stuck if all(_is_up(top, trial) and top not in harmed for top in each.tops)]
         doomed = {name for faults in stuck.values() for fault in faults for name in fault.holders}
-        if not saved or not _are_doomed(harmed, doomed, parts.owners(self._state.cib)):
+        if not saved or not _are_doomed(harmed, doomed, service_parts.owners(self._state.cib)):
             return None
         return f"{stuck[saved[0]][0].cause} there, so {saved[0].name} cannot be stopped", all_bans
 

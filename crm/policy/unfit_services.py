@@ -1,13 +1,13 @@
-"""Reads the faults of the nodes (`crm.cib.node_faults`), and finds the services that they concern."""
+"""Reads the faults of the nodes (`crm.cib.records.node_faults`), and finds the services that they concern."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from crm.cib import node_faults
-from crm.cib.node_faults import OPTION, Fault
-from crm.policy import parts
+from crm.cib.records import node_faults
+from crm.cib.records.node_faults import OPTION, Fault
+from crm.policy import service_parts
 from crm.policy.model import Clone, ClusterState, Node, Resource
 from crm.policy.values import truthy
 
@@ -48,7 +48,7 @@ def faults_of(state: ClusterState) -> dict[Node, list[Fault]]:
 
 def needing(state: ClusterState, faults: Mapping[Node, Sequence[Fault]]) -> list[Service]:
     """Return the services that need something faulty, whether they leave or not."""
-    owners = parts.owners(state.cib)
+    owners = service_parts.owners(state.cib)
     tops: dict[str, list[Resource]] = {}
     for top in state.resources:
         tops.setdefault(owners.get(top.id, top.id), []).append(top)

@@ -1,6 +1,6 @@
 """Carry out the changes of `crm`: check each one, print its review, ask, and commit it.
 
-`carry_out` does this for a command of `crm.commands`, and `change` for an edit of the configuration. In the configure
+`carry_out` does this for a command of `crm.admin.commands`, and `change` for an edit of the configuration. In the configure
 level of the interactive shell, edits are collected until `commit`. A preview takes the same path, and ends before the
 change.
 
@@ -18,23 +18,23 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from lxml import etree
 
-from crm.api.errors import UNKNOWN_METHOD, ApiError
+from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
+from crm.admin.commands.command import Author, Command
+from crm.admin.commands.costs import EVERYTHING, NOT_FORCED, PROBLEMS, Client, Kind, Problem, Stance, sentences
+from crm.admin.editing.configuration import Configuration, ConfigurationError
+from crm.admin.verbs import ended_restarts
+from crm.admin.verbs.documents import DocumentTarget
 from crm.cib import difference
 from crm.cib.report import Severity
-from crm.commands.apply import apply, fresh_review
-from crm.commands.command import Author, Command
-from crm.commands.costs import EVERYTHING, NOT_FORCED, PROBLEMS, Client, Kind, Problem, Stance, sentences
-from crm.editing.configuration import Configuration, ConfigurationError
+from crm.forecast.review.apply import apply, fresh_review
 from crm.shell import commit as committing
 from crm.shell.reading import current, shell_error
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
-from crm.verbs import ended_restarts
-from crm.verbs.documents import DocumentTarget
 
 if TYPE_CHECKING:
-    from crm.commands.review import Review
-    from crm.editing.catalogue import Catalogue
+    from crm.admin.editing.catalogue import Catalogue
+    from crm.forecast.review.command import Review
 
 T = TypeVar("T")
 MAX_SHOWN: Final = 50
@@ -53,7 +53,7 @@ def change(
 ) -> T:
     """Carry out one edit of the configuration. Raise ShellError with a list of the problems if it is invalid.
 
-    `action` edits a copy of the configuration. It may call functions of `crm.verbs` with the copy's `target`.
+    `action` edits a copy of the configuration. It may call functions of `crm.admin.verbs` with the copy's `target`.
     `named`: the resources and nodes that the command is about. They may stop without a question. `safe`: refuse the
     edit if anything else would stop. `wait`: return when the cluster has carried out the change.
     """
@@ -79,9 +79,9 @@ def change(
 
 def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
     """Review a command, get the user's consent, and apply it. `change` explains the options."""
-    from crm.commands.nodes import Standby
-    from crm.commands.resources import Placement
-    from crm.editing import move_leases
+    from crm.admin.commands.nodes import Standby
+    from crm.admin.commands.resources import Placement
+    from crm.admin.editing import move_leases
     from crm.shell import migrating
 
     measure = not (shell.preview or shell.force)
@@ -106,7 +106,7 @@ def await_outcome(shell: Shell, found: Review, *, wait: bool = False) -> None:
     """Wait for a committed change, if `wait` or --wait asks for it. Raise ShellError if it misses the wanted state."""
     if not ((wait or shell.wait) and shell.session.live):
         return
-    from crm.commands import outcome
+    from crm.forecast.review import outcome
 
     shell.settle(wait=True)
     try:
@@ -118,14 +118,14 @@ def await_outcome(shell: Shell, found: Review, *, wait: bool = False) -> None:
 def await_edit(shell: Shell, base: etree._Element, root: etree._Element, *, wait: bool = False) -> None:
     """Do the same for the configuration `root`, which has replaced `base`."""
     if wait or shell.wait:
-        from crm.commands.review import Review
+        from crm.forecast.review.command import Review
 
         await_outcome(shell, Review(base, root), wait=True)
 
 
 def dry_run(shell: Shell, configuration: Configuration) -> None:
     """Print what an edit would lead to. Raise ShellError where its commit would, but ask nothing."""
-    from crm.commands.review import Review
+    from crm.forecast.review.command import Review
 
     _check(shell, configuration, force=shell.force)
     if shell.session.live:
@@ -174,7 +174,7 @@ def tell_consequences(
     live: bool = True,
 ) -> None:
     """Get the consent to the configuration `root`, which replaces `base` (see `consent`)."""
-    from crm.commands.review import Review
+    from crm.forecast.review.command import Review
 
     consent(shell, Review(base, root, tuple(named), thorough=safe or shell.preview), safe=safe, live=live)
 
@@ -201,7 +201,7 @@ def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = Tru
 
 
 def _preview(shell: Shell, found: Review, *, live: bool) -> None:
-    from crm.editing.review import preview
+    from crm.forecast.review import preview
 
     if live:
         _let_the_daemon_check(shell, found)
@@ -269,7 +269,7 @@ def left_running(found: Review) -> str:
 
 def problems_of(shell: Shell, configuration: Configuration) -> tuple[Problem, ...]:
     """Return the problems that an edit of the shell's cluster or file adds."""
-    from crm.commands import problems
+    from crm.forecast.review import problems
 
     return problems.of_edit(configuration, shell.session.target if shell.session.live else None)
 
@@ -337,6 +337,6 @@ def counted(number: int, noun: str) -> str:
 
 def catalogue() -> Catalogue:
     """Return the catalogue of the agents that are installed on this node."""
-    from crm.editing.catalogue import Installed
+    from crm.admin.editing.catalogue import Installed
 
     return Installed()

@@ -14,16 +14,16 @@ from typing import TypeVar
 
 from lxml import etree
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar import canonical, show
+from crm.admin.editing.grammar.statements import parse
+from crm.admin.verbs import ended_restarts
+from crm.admin.verbs.target import ATTEMPTS, conditional_commit
 from crm.cib import xml
 from crm.cib.ownership import Kind
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar import canonical, show
-from crm.editing.grammar.statements import parse
 from crm.shell.session import Session, ShellError
-from crm.verbs import ended_restarts
-from crm.verbs.target import ATTEMPTS, conditional_commit
 
 T = TypeVar("T")
 

@@ -12,7 +12,7 @@ import sys
 from prompt_toolkit.completion import CompleteEvent
 from prompt_toolkit.document import Document
 
-from agents.output import accept_every_character
+from agents.common.process.output import accept_every_character
 from crm.shell.prompt.completion import ShellCompleter
 from crm.shell.prompt.walker import Walker
 from crm.shell.shell import Shell

@@ -7,29 +7,29 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from crm.api.errors import ApiError
-from crm.commands import resources
-from crm.commands.command import Author
-from crm.commands.switchover import Switchover
-from crm.editing.configuration import Configuration
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands import resources
+from crm.admin.commands.command import Author
+from crm.admin.commands.switchover import Switchover
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.documents import DocumentTarget
+from crm.admin.verbs.replicas import databases
+from crm.admin.verbs.resources import state_in, state_of
 from crm.policy.replicas import keepers
 from crm.policy.replicas.copies import Copies
-from crm.shell import working
+from crm.shell import run_workflow
 from crm.shell.changes import carry_out
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
-from crm.verbs import databases
-from crm.verbs.documents import DocumentTarget
-from crm.verbs.resources import state_in, state_of
-from crm.work.plan import Action, Report, Run, Work
+from crm.workflows.driver.plan import Action, Report, Run, Work
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 
-class Dialog(working.Dialog):
+class Dialog(run_workflow.Dialog):
     asks_about_edit = False
 
     def ask(self, work: Work) -> None:
@@ -39,7 +39,7 @@ class Dialog(working.Dialog):
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """The arguments of a command. Each public method is a `working.Planner`."""
+    """The arguments of a command. Each public method is a `run_workflow.Planner`."""
 
     shell: Shell
     resource: str

@@ -6,9 +6,9 @@ import difflib
 import sys
 from collections.abc import Callable, Sequence
 
-from crm.api import errors
+from agents.common.ipc import errors
+from crm.admin.verbs.problems import VerbError
 from crm.shell.session import Done, ShellError
-from crm.verbs.problems import VerbError
 
 
 def exit_code(command: Callable[[], object]) -> int:

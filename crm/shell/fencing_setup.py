@@ -1,4 +1,4 @@
-"""Ask and print for `crm fencing setup`. `crm.fence_setup` decides."""
+"""Ask and print for `crm fencing setup`. `crm.workflows.fencing` decides."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from crm.commands.costs import Cost, Kind
-from crm.editing.configuration import Configuration
-from crm.fence_setup import planning, survey, watchdogs, ways
-from crm.fence_setup import work as set_up
-from crm.fence_setup.survey import Site
-from crm.fence_setup.ways import Request, Way
-from crm.shell import working
+from crm.admin.commands.costs import Cost, Kind
+from crm.admin.editing.configuration import Configuration
+from crm.shell import run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
-from crm.work.plan import Report, Work
+from crm.workflows.driver.plan import Report, Work
+from crm.workflows.fencing import planning, survey, watchdogs, ways
+from crm.workflows.fencing import work as set_up
+from crm.workflows.fencing.survey import Site
+from crm.workflows.fencing.ways import Request, Way
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 COLOURS: Final = {"warning": "yellow", "ok": "green"}
 UNCHANGED: Final = "nothing was changed"
@@ -100,7 +100,7 @@ def text_of(path: str) -> str:
         raise ShellError(f"cannot read {path}: {error.strerror}") from None
 
 
-class Dialog(working.Dialog):
+class Dialog(run_workflow.Dialog):
     """Its question has a third answer: the set-up without the test. `test`: None if the command line does not say."""
 
     asks_about_edit = False

@@ -7,15 +7,15 @@ from typing import Final
 
 from lxml import etree
 
-from agents.secrecy import covered
+from agents.common.secrecy import covered
+from crm.admin.editing import obsolete_options
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar import show
+from crm.admin.editing.grammar.constraints import kind_of_score
+from crm.admin.editing.grammar.lexer import Problem, Statement, goes_on_at_the_end, last_word
+from crm.admin.editing.grammar.statements import LanguageError, Parsed, parse, parse_statement
 from crm.cib import xml
 from crm.cib.ownership import Kind, overruled
-from crm.editing import obsolete_options
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar import show
-from crm.editing.grammar.constraints import kind_of_score
-from crm.editing.grammar.lexer import Problem, Statement, goes_on_at_the_end, last_word
-from crm.editing.grammar.statements import LanguageError, Parsed, parse, parse_statement
 from crm.shell.changes import change, counted, lines_of
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
@@ -57,7 +57,7 @@ def put(shell: Shell, parsed: list[Parsed], mode: Mode) -> None:
     if not shell.collecting:
         shell.say(f"committed: {names}{more}")
     elif shell.pending is not None:
-        from crm.commands import problems
+        from crm.forecast.review import problems
 
         only = {item.identity for item in parsed}
         for line in lines_of(problems.of_configuration(shell.pending.root, problems.Use.STATEMENT, only=only)):

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from agents.output import accept_every_character
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from agents.common.process.output import accept_every_character
 from crm.shell.commandline.levels import ABBREVIATIONS, COMMANDS, LEVELS
 from crm.shell.error_text import exit_code
 from crm.shell.shell import Shell

@@ -8,15 +8,15 @@ import time
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
-from crm.commands.resources import Cleanup
+from crm.admin.commands.resources import Cleanup
+from crm.admin.verbs import migrations
+from crm.admin.verbs.lifecycle import idle_by
+from crm.admin.verbs.resources import state_in, state_of
 from crm.policy.model import ClusterState, FailedOp, Primitive
 from crm.shell.session import ShellError
-from crm.verbs import migrations
-from crm.verbs.lifecycle import idle_by
-from crm.verbs.resources import state_in, state_of
 
 if TYPE_CHECKING:
-    from crm.commands.review import Review
+    from crm.forecast.review.command import Review
     from crm.shell.shell import Shell
 
 IN_SCRIPT_S: Final = 10

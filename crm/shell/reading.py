@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from crm.editing.configuration import Configuration, ConfigurationError
+from crm.admin.editing.configuration import Configuration, ConfigurationError
 from crm.shell import printing
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell

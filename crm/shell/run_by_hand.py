@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from agents.types import ExecStatus, OcfCode, OperationResult
-from crm.verbs import byhand
+from crm.admin.verbs import run_agent
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 
 def run(target: Target, resource: str, action: str, *, unmanaged: bool = False) -> tuple[bool, str]:
@@ -17,11 +17,11 @@ def run(target: Target, resource: str, action: str, *, unmanaged: bool = False) 
     Raise VerbError if the action is refused. `unmanaged`: the resource must be unmanaged or in maintenance, except for
     `monitor` and `validate-all`.
     """
-    operation, result = (byhand.run_unmanaged if unmanaged else byhand.run)(target, resource, action)
+    operation, result = (run_agent.run_unmanaged if unmanaged else run_agent.run)(target, resource, action)
     where = f" on {operation.node}" if operation.node else ""
     lines = [f"{action} of {operation.resource}{where}: {_told(result)}"]
     lines += [part.rstrip("\n") for part in (result.stdout, result.stderr) if part.strip()]
-    return byhand.is_fine(operation, result), "\n".join(lines)
+    return run_agent.is_fine(operation, result), "\n".join(lines)
 
 
 def _told(result: OperationResult) -> str:

@@ -16,15 +16,16 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from lxml import etree
 
-from crm.api import errors, shadows
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import Cluster
+from crm.api import shadows
 from crm.api.client import DEFAULT_RUN_DIR, Client, acting_user, socket_path
-from crm.api.errors import ApiError
 from crm.cib import xml
-from crm.node_steps import table as node_steps
-from crm.verbs.target import Cluster
+from crm.workflows.steps import table as node_steps
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 CIB_FILE: Final = "CIB_file"
 """Environment variable with the CIB file to use instead of the live CIB."""
@@ -90,7 +91,7 @@ class Session(Protocol):
 
     @property
     def target(self) -> Target:
-        """Target that the functions of `crm.verbs` work on."""
+        """Target that the functions of `crm.admin.verbs` work on."""
 
     def subscribe(self, method: str, **parameters: Any) -> Iterator[Any]:
         """Yield the events of a subscription."""
@@ -143,7 +144,7 @@ class LiveSession:
         about: dict[str, Any] = self.call("status")
         alone = len((about.get("view") or {}).get("members") or ()) == 1 < len(about.get("nodes") or ())
         if alone and not self.remote and not about.get("restricted"):
-            from crm.verbs.status import own_network
+            from crm.health.status import own_network
 
             # The status is most needed when something does not answer.
             with suppress(ApiError):
@@ -232,7 +233,7 @@ class FileSession:
     live = False
 
     def __init__(self, path: str | Path, name: str = "") -> None:
-        from crm.verbs.documents import FileTarget
+        from crm.admin.verbs.documents import FileTarget
 
         self.read_only = False
         self.path = Path(path)
@@ -252,7 +253,7 @@ class FileSession:
         return str(self._ask("cib.apply", operation=operation, **parameters)["version"])
 
     def _ask(self, method: str, **parameters: Any) -> Any:
-        from crm.verbs.problems import VerbError
+        from crm.admin.verbs.problems import VerbError
 
         try:
             return self._client.call(method, **parameters)

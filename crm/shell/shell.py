@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, TextIO
 
-from crm.api.errors import BAD_REQUEST, ApiError
+from agents.common.ipc.errors import BAD_REQUEST, ApiError
 from crm.shell.session import Done, FileSession, LiveSession, Session, ShellError, open_session
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from lxml import etree
 
-    from crm.editing.configuration import Configuration
+    from crm.admin.editing.configuration import Configuration
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +79,7 @@ class Shell:
     set_input_aside: Callable[[], bool] = field(default=lambda: False)
     """Keeps what waits in the terminal for the next prompt, and returns whether there was text. The prompt sets it."""
     enduring: bool = False
-    """True while a command continues even if nobody can read its output (`crm.shell.cluster.unfinished`)."""
+    """True while a command continues even if nobody can read its output (`crm.shell.cluster.interruptions`)."""
     _session: Session | None = field(default=None)
 
     @property
@@ -223,7 +223,7 @@ class Shell:
 
     def show_preview(self, cib: etree._Element) -> NoReturn:
         """Print what the cluster would do with this CIB, and end the command."""
-        from crm.editing.review import preview
+        from crm.forecast.review import preview
 
         for line in preview.report(cib, masked=not self.session.live):
             self.say(line)

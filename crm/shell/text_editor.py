@@ -9,12 +9,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing import edited_text
+from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode
+from crm.admin.editing.grammar import show
+from crm.admin.editing.grammar.statements import LanguageError, parse
 from crm.cib.ownership import Kind
-from crm.editing import edited_text
-from crm.editing.configuration import Configuration, ConfigurationError, Mode
-from crm.editing.grammar import show
-from crm.editing.grammar.statements import LanguageError, parse
 from crm.shell.changes import change
 from crm.shell.error_text import text_of
 from crm.shell.loading import language_error, load_xml

@@ -6,16 +6,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
-from agents.secrecy import shown
-from crm.commands.command import ANYBODY, Command
+from agents.common.secrecy import shown
+from crm.admin.commands.command import ANYBODY, Command
+from crm.admin.verbs.secrecy import Secrets
 from crm.shell.changes import change
 from crm.shell.reading import current
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
-from crm.verbs.secrecy import Secrets
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 T = TypeVar("T")
 

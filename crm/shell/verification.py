@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from crm.admin.commands.costs import Problem
+from crm.admin.editing.configuration import Configuration
 from crm.cib.report import Severity
-from crm.commands.costs import Problem
-from crm.commands.problems import Use, of_configuration
-from crm.editing.configuration import Configuration
+from crm.forecast.review.problems import Use, of_configuration
 from crm.shell import for_programs
 from crm.shell.changes import MAX_SHOWN, counted, lines_of
 from crm.shell.shell import Shell

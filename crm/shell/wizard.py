@@ -1,4 +1,4 @@
-"""Run a wizard. Statements alone are an ordinary edit, also of a file. `crm.shell.working` does all else."""
+"""Run a wizard. Statements alone are an ordinary edit, also of a file. `crm.shell.run_workflow` does all else."""
 
 from __future__ import annotations
 
@@ -6,21 +6,21 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from agents import secret_input
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar.statements import parse
-from crm.shell import changes, loading, reading, working
+from agents.common import secret_input
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar.statements import parse
+from crm.shell import changes, loading, reading, run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
-from crm.wizards import plans
-from crm.wizards.recipes import Recipe
-from crm.work.plan import Report, Work
+from crm.workflows.driver.plan import Report, Work
+from crm.workflows.wizards import plans
+from crm.workflows.wizards.recipes import Recipe
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 
-class _Dialog(working.Dialog):
+class _Dialog(run_workflow.Dialog):
     def report(self, report: Report) -> None:
         for line in report.done:
             self.shell.warn(line)
@@ -56,7 +56,7 @@ def run(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mo
             work.edit(configuration.root)
         return work
 
-    if text := working.carry_out(_Dialog(shell), plan).text:
+    if text := run_workflow.carry_out(_Dialog(shell), plan).text:
         shell.say(f"committed {changes.counted(len(parse(text)), 'object')} from {source}")
     shell.settle()
     return text

@@ -21,7 +21,7 @@ from messaging.arbiter.core import Answer, Arbiter, Close, Persist, Record
 from messaging.arbiter.protocol import Decoder, Hello, Message, Report, Verdict, encode
 from messaging.config import MessagingConfig
 from messaging.effects import Event, EvidenceChanged
-from messaging.node import Node
+from messaging.membership.node import Node
 from messaging.tiebreak.arbiter_core import ArbiterClient, Effect, Granted, Reconnect, Send
 
 SETTLE_INTERVALS = 8

@@ -23,9 +23,9 @@ from dataclasses import dataclass
 from crm.simulator.clock import Violation
 from crm.simulator.machine import Machine, Session
 from crm.simulator.swarm import Mode, Swarm
-from messaging.frame import Packet
-from messaging.messages import Accept, ChannelData, Propose, decode, encode
 from messaging.types import NO_VIEW, Delivered, Direct, Member, MessagingEvent, Undelivered, View, ViewId
+from messaging.wire.frame import Packet
+from messaging.wire.messages import Accept, ChannelData, Propose, decode, encode
 
 EVIDENCE_LAG_MS = 12_000
 EVIDENCE_LAG_BEATS = 12
@@ -272,7 +272,7 @@ class Checkers:
     def _check_evidence(self, view: View, where: str, now: int) -> None:
         """Check that a half has quorum only if it reaches the ping target.
 
-        A target that no node reached while all were together proves nothing (`messaging.evidence.Evidence.excused`).
+        A target that no node reached while all were together proves nothing (`messaging.membership.tiebreak_evidence.Evidence.excused`).
         A half cannot know that the target answers the other half again.
         """
         if self._excused & view.member_ids:

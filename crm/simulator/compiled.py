@@ -18,7 +18,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from agents.code_root import CODE_ROOT
+from agents.common.code_root import CODE_ROOT
 
 PACKAGES = ("agents", "crm", "fencing", "messaging")
 COMPILED = (

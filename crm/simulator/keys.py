@@ -5,9 +5,9 @@ The steps: add the new key, send with it, remove the old key.
 
 from __future__ import annotations
 
-from messaging import keyring
 from messaging.config import MessagingConfig
-from messaging.frame import FrameCodec
+from messaging.wire import keyring
+from messaging.wire.frame import FrameCodec
 
 
 def _ring(*key_ids: int) -> keyring.Keyring:

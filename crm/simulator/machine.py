@@ -1,6 +1,6 @@
 """One simulated machine: its disk, its clocks, its messaging while that runs, and the attached crm.
 
-The disk has real bytes: `messaging.persist` writes and reads files as on a real disk.
+The disk has real bytes: `messaging.daemon.persist` writes and reads files as on a real disk.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from crm.simulator.clock import Clock
+from messaging.daemon.persist import STATE_FILE, StateStore
 from messaging.effects import Durable, Effect, Event
-from messaging.node import Node
-from messaging.persist import STATE_FILE, StateStore
+from messaging.membership.node import Node
 from messaging.types import Delivered, Member, View, ViewId
 
 MAX_UNREAD_DATAGRAMS = 200
@@ -29,7 +29,7 @@ WALL_MS = 1_800_000_000_000
 
 
 class Disk:
-    """The files of a machine, like `messaging.persist.Machine`.
+    """The files of a machine, like `messaging.daemon.persist.Machine`.
 
     The daemon writes in order: between `begin` and `sync`, one set of writes is under way. If the power fails, the
     first ones are complete, the next one is torn or missing, and the rest is missing. If only the daemon is killed, the

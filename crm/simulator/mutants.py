@@ -12,24 +12,25 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
-from messaging import membership, quorum
-from messaging.channel import Channel
-from messaging.crm_session import CrmSession
+from messaging.daemon.persist import StateStore
 from messaging.effects import Durable, Persist
-from messaging.evidence import Evidence
-from messaging.frame import FrameCodec, _Window
-from messaging.hearing_matrix import Matrix
-from messaging.keyring import Key
-from messaging.last_node import LastNode
-from messaging.membership import Membership
-from messaging.messages import DirectMessage, Flush, Install, Ordered, Propose, Row
-from messaging.network_state import NetworkState
-from messaging.node import Node
-from messaging.ordering import Ordering
-from messaging.persist import StateStore
+from messaging.membership import views
+from messaging.membership.connectivity_matrix import Matrix
+from messaging.membership.crm_session import CrmSession
+from messaging.membership.last_node import LastNode
+from messaging.membership.node import Node
+from messaging.membership.ordering import Ordering
+from messaging.membership.tiebreak_evidence import TiebreakEvidence
+from messaging.membership.view_numbers import ViewNumbers
+from messaging.membership.views import Membership
+from messaging.quorum import votes
+from messaging.quorum.network_state import NetworkState
 from messaging.tiebreak.qdisk_core import QuorumDiskCore
 from messaging.types import ConfirmedOff, Direct, ViewId
-from messaging.view_numbers import ViewNumbers
+from messaging.wire.channel import Channel
+from messaging.wire.frame import FrameCodec, _Window
+from messaging.wire.keyring import Key
+from messaging.wire.messages import DirectMessage, Flush, Install, Ordered, Propose, Row
 
 Patch = tuple[object, str, Callable[..., Any]]
 
@@ -66,14 +67,14 @@ def installed(name: str | None) -> AbstractContextManager[None]:
 
 
 def _judging(
-    change: Callable[[quorum.Ballots, quorum.Rules], tuple[quorum.Ballots, quorum.Rules]],
+    change: Callable[[votes.Ballots, votes.Rules], tuple[votes.Ballots, votes.Rules]],
 ) -> tuple[Patch, ...]:
-    judge = quorum.judge
+    judge = votes.judge
 
-    def judged(ballots: quorum.Ballots, rules: quorum.Rules) -> quorum.Verdict:
+    def judged(ballots: votes.Ballots, rules: votes.Rules) -> votes.Verdict:
         return judge(*change(ballots, rules))
 
-    return ((quorum, "judge", judged),)
+    return ((votes, "judge", judged),)
 
 
 def _dead_vote() -> tuple[Patch, ...]:
@@ -131,7 +132,7 @@ def _off_though_heard() -> tuple[Patch, ...]:
 
 
 def _off_without_waiting() -> tuple[Patch, ...]:
-    return ((quorum, "is_waiting_pair", lambda votes, rules: len(votes) == 2),)
+    return ((votes, "is_waiting_pair", lambda votes, rules: len(votes) == 2),)
 
 
 def _never_off() -> tuple[Patch, ...]:
@@ -166,13 +167,13 @@ def _old_ballot() -> tuple[Patch, ...]:
 
 
 def _not_all_accepts() -> tuple[Patch, ...]:
-    def impatient(self: Membership, proposal: membership.Proposal, now_ms: int) -> None:
+    def impatient(self: Membership, proposal: views.Proposal, now_ms: int) -> None:
         if 2 * (len(proposal.accepts) + 1) <= len(proposal.members):
             return
         received = self._ordering.freeze()
         proposal.accepts[self._me.node_id] = self._own_accept(proposal.ballot, received)
-        proposal.flushes = tuple(membership._flushes(proposal.accepts))
-        proposal.deadline_ms = now_ms + membership.FLUSH_MS
+        proposal.flushes = tuple(views._flushes(proposal.accepts))
+        proposal.deadline_ms = now_ms + views.FLUSH_MS
         for flush in proposal.flushes:
             self._start_flush(proposal, flush)
         self._check_flushed(proposal, now_ms)
@@ -209,7 +210,7 @@ def _persist_later() -> tuple[Patch, ...]:
 
 
 def _skip_flush() -> tuple[Patch, ...]:
-    flushes, finish = membership._flushes, Ordering.finish
+    flushes, finish = views._flushes, Ordering.finish
 
     def no_flushes(accepts: Any) -> list[Flush]:
         return [replace(flush, upto=0) for flush in flushes(accepts)]
@@ -218,7 +219,7 @@ def _skip_flush() -> tuple[Patch, ...]:
         finish(self, self.received)
 
     return (
-        (membership, "_flushes", no_flushes),
+        (views, "_flushes", no_flushes),
         (Membership, "_start_flush", lambda self, proposal, flush: None),
         (Ordering, "finish", finish_here),
     )
@@ -317,12 +318,12 @@ def _any_boot() -> tuple[Patch, ...]:
 
 
 def _evidence_for_ever() -> tuple[Patch, ...]:
-    take = Evidence.take
+    take = TiebreakEvidence.take
 
-    def believe(self: Evidence, holds: bool, until_ms: int | None, *rest: Any) -> None:
+    def believe(self: TiebreakEvidence, holds: bool, until_ms: int | None, *rest: Any) -> None:
         take(self, holds or self.holds, None, *rest)
 
-    return ((Evidence, "take", believe),)
+    return ((TiebreakEvidence, "take", believe),)
 
 
 def _disk_without_tko() -> tuple[Patch, ...]:
@@ -340,13 +341,13 @@ def _disk_without_reading() -> tuple[Patch, ...]:
 
 
 def _one_step() -> tuple[Patch, ...]:
-    successor = quorum.successor
+    successor = votes.successor
 
-    def hasty(roll: quorum.Roll, ballot: ViewId, *rest: Any) -> quorum.Roll:
+    def hasty(roll: votes.Roll, ballot: ViewId, *rest: Any) -> votes.Roll:
         following = successor(roll, ballot, *rest)
-        return following if following.pending is None else quorum.Roll(ballot, following.pending)
+        return following if following.pending is None else votes.Roll(ballot, following.pending)
 
-    return ((quorum, "successor", hasty),)
+    return ((votes, "successor", hasty),)
 
 
 # --- staying together

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from crm.simulator.clock import PPM, Clock
 from crm.simulator.machine import Machine
 from messaging.effects import DatagramReceived, Event, StreamClosed, StreamOpened, StreamReceived
-from messaging.frame import FrameCodec, Packet
+from messaging.wire.frame import FrameCodec, Packet
 
 REDIAL_MS = 50
 MAX_CLOGGED_MS = 2000

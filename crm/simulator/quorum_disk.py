@@ -17,7 +17,7 @@ from crm.simulator.clock import Clock, Violation, local_time, virtual_time
 from crm.simulator.machine import Machine
 from messaging.effects import Event, EvidenceChanged
 from messaging.effects import Evicted as EvictedEvent
-from messaging.node import Node
+from messaging.membership.node import Node
 from messaging.tiebreak.qdisk_blocks import EMPTY, Claim, unpack_state
 from messaging.tiebreak.qdisk_core import Cycle, Effect, Evicted, Evidence, NoEvidence, Outcome, QuorumDiskCore, Say
 

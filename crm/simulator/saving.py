@@ -1,4 +1,4 @@
-"""Saves the state of simulated nodes, with the rules of `messaging.state_writer`.
+"""Saves the state of simulated nodes, with the rules of `messaging.daemon.state_writer`.
 
 A daemon waits for a write up to a limit. A write that takes longer goes on in the background, and counts as failed
 until it has ended. Further writes follow it in order.

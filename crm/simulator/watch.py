@@ -16,7 +16,7 @@ from crm.simulator.clock import Violation
 from crm.simulator.machine import WALL_MS
 from crm.simulator.swarm import Mode
 from crm.simulator.world import World, names
-from messaging.network_state import look_ms
+from messaging.quorum.network_state import look_ms
 from messaging.types import View
 
 PORT_MS = 3000

@@ -1,6 +1,6 @@
 """Runs a cluster of messaging nodes in virtual time: carries out their effects, and causes the requested faults.
 
-The nodes are `messaging.node.Node`, the class that the daemon runs. As in the daemon, events are handled one at a time,
+The nodes are `messaging.membership.node.Node`, the class that the daemon runs. As in the daemon, events are handled one at a time,
 and effects are performed in their order. All effects after a write to disk wait for it. If the node crashes during the
 write, they never happen.
 """
@@ -20,6 +20,7 @@ from crm.simulator.network import Network
 from crm.simulator.quorum_disk import SharedDisk
 from crm.simulator.saving import Saving
 from crm.simulator.swarm import Mode, Swarm
+from messaging.daemon.persist import StateStore
 from messaging.effects import (
     AskTieBreaker,
     CloseStream,
@@ -48,19 +49,18 @@ from messaging.effects import (
     TimerFired,
 )
 from messaging.errors import InvariantBroken, SetupError
-from messaging.network_state import Finding, look_ms
-from messaging.node import Node
-from messaging.persist import StateStore
+from messaging.membership.node import Node
+from messaging.quorum.network_state import Finding, look_ms
 from messaging.types import View
 
 GLANCE_MS = 10_000
-"""Maximum time until a node notices the loss of its network. `messaging.witness_probe` has the same interval."""
+"""Maximum time until a node notices the loss of its network. `messaging.links.witness_probe` has the same interval."""
 
 DARK_GLANCE_MS = 1_000
 """Maximum time until a node notices the return of its network. The probe asks more often while nothing answers."""
 
 LINK_CHECK_MS = 1000
-"""Interval of the check for silent links, as in `messaging.daemon`."""
+"""Interval of the check for silent links, as in `messaging.daemon.main`."""
 
 _KNOWN_AT_THE_EDGE = frozenset({CrmAttached, CrmDetached, CrmMulticast, CrmSend, EvidenceChanged})
 _TIMER = TimerFired()

@@ -13,10 +13,10 @@ from pathlib import Path
 
 from playwright.sync_api import sync_playwright
 
-from crm.lab import cluster
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, Lab
-from crm.verbs.logins import login_links
+from crm.admin.verbs.logins import login_links
+from crm.shell.lab import cluster
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, Lab
 
 HERE = Path(__file__).parent
 NAME = "pictures"

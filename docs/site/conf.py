@@ -11,7 +11,7 @@ from sphinx.application import Sphinx
 ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT), str(ROOT / "docs/site")]  # The build of packages does not install Vigil beside Sphinx.
 
-from crm.manual import index, search, sections  # noqa: E402
+from crm.admin.manual import index, search, sections  # noqa: E402
 
 project = "Vigil"
 release = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]

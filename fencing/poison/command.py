@@ -18,12 +18,12 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from agents.output import accept_every_character
+from agents.common.process.log_limit import limit_log
+from agents.common.process.output import accept_every_character
 from fencing.poison import pill, settings, times, watcher
 from fencing.poison.disk import Disk, DiskError, create
 from fencing.poison.layout import FormatError, Message
 from messaging.errors import SetupError
-from messaging.log_limit import limit_log
 
 EX_CONFIG: Final = 78
 WRITE_S: Final = 10.0

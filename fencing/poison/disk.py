@@ -23,6 +23,7 @@ from dataclasses import dataclass, replace
 from types import TracebackType
 from typing import Final, Self
 
+from agents.common.linux.devices import leads_elsewhere, why_unfit
 from fencing.poison import times as timing
 from fencing.poison.layout import (
     MAGIC,
@@ -45,7 +46,6 @@ from fencing.poison.layout import (
     unpack_slot,
 )
 from fencing.poison.times import Times
-from messaging.devices import leads_elsewhere, why_unfit
 
 QUORUM_MAGIC: Final = b"VIGILQD1"
 BEHIND_QUORUM: Final = 2 << 20

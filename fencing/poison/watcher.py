@@ -9,7 +9,7 @@ that it finds.
 
 The type of the watchdog shows what machine this is. A character device belongs to a real one: pills are obeyed through
 the kernel's sysrq, which needs no disk and no other process. A named pipe is the emulation of a lab
-(`crm.lab.watchdog`): the pill goes there, and the machine itself is not touched.
+(`crm.shell.lab.watchdog`): the pill goes there, and the machine itself is not touched.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from agents.common.process.realtime import harden
 from fencing.poison import times as timing
 from fencing.poison.disk import Disk, DiskError, update_slot
 from fencing.poison.layout import Mail, Message, Sign, Slot, State, clean_name
 from fencing.poison.watcher_core import MAX_DISKS, TO_WRITE, Effect, Feed, Obey, Say, WatcherCore
 from messaging.errors import SetupError
-from messaging.realtime import harden
-from messaging.watchdog import NOWAYOUT, Device
+from messaging.watchdog.device import NOWAYOUT, Device
 
 SYSRQ: Final = {Message.RESET: "b", Message.OFF: "o", Message.CRASHDUMP: "c"}
 SYSRQ_TRIGGER: Final = "/proc/sysrq-trigger"

@@ -21,12 +21,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from agents.output import accept_every_character
+from agents.common.process.log_limit import limit_log
+from agents.common.process.output import accept_every_character
 from messaging.arbiter import certificates
 from messaging.arbiter.protocol import DEFAULT_PORT
 from messaging.arbiter.server import Server
 from messaging.errors import SetupError
-from messaging.log_limit import limit_log
 
 DEFAULT_FOLDER = "/var/lib/vigil-arbiter"
 STATUS_LIMIT_S = 5.0

@@ -31,7 +31,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from messaging.arbiter.protocol import VERSION, Hello, Message, Refused, Report, Verdict
-from messaging.tiebreak.preference import Contender, Prefer, preferred
+from messaging.quorum.preference import Contender, Prefer, preferred
 
 PATIENCE_PARTS = 2
 """While nodes contradict each other, the arbiter waits for `stale_ms` divided by this number. Then it decides."""

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, fields
 from typing import Any
 
 from messaging.errors import Malformed
-from messaging.tiebreak.preference import Prefer
+from messaging.quorum.preference import Prefer
 from messaging.types import MAX_NODE_ID
 
 VERSION = 1
@@ -42,7 +42,7 @@ class Report:
 
     `part`: the nodes that would continue together if the late ones are dead, this one included. `needs`: they have
     quorum only with the arbiter's vote, or the installed view depends on it. `view`: the members of the installed view.
-    `leaving`: this node leaves, and the others may continue without it. `weight`: see `messaging.tiebreak.preference`.
+    `leaving`: this node leaves, and the others may continue without it. `weight`: see `messaging.quorum.preference`.
     """
 
     sequence: int

@@ -18,11 +18,11 @@ import socket
 import ssl
 from pathlib import Path
 
+from agents.common.process.clock import now_ms
 from messaging.arbiter import certificates
 from messaging.arbiter.core import Answer, Arbiter, Close, Effect, Persist, Say
 from messaging.arbiter.protocol import Decoder, Hello, Message, Refused, Report, encode
 from messaging.arbiter.records import Records
-from messaging.clock import now_ms
 from messaging.errors import Malformed, SetupError
 
 HELLO_LIMIT_S = 10.0

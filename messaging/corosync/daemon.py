@@ -16,15 +16,16 @@ import signal
 from collections import deque
 from typing import Any, Final
 
-from messaging import effects, forecast
-from messaging.clock import now_ms
+from agents.common.process.clock import now_ms
+from messaging import effects
 from messaging.config import MessagingConfig
 from messaging.corosync.core import Core, Effect, Event, Send
 from messaging.corosync.library import Group, Lost, Quorum
+from messaging.daemon.persist import StateStore
+from messaging.daemon.socket import LocalServer
 from messaging.effects import DropCrm, Notify, Persist, Report, TimerFired
 from messaging.errors import MessagingError, SetupError
-from messaging.local import LocalServer
-from messaging.persist import StateStore
+from messaging.quorum import forecast
 
 AGAIN_S: Final = 0.5
 """Seconds between two attempts to connect to corosync."""

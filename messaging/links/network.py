@@ -23,15 +23,15 @@ from typing import TYPE_CHECKING, Any
 from messaging.config import LinkConfig, LinkMode, MessagingConfig, Timers
 from messaging.effects import DatagramReceived, Event, Refused
 from messaging.errors import Malformed, SetupError
-from messaging.frame import LINK_AT, LOSS_SPAN, REFUSAL, FrameCodec, Packet, Rejection
 from messaging.links.monitor import LinkMonitor
+from messaging.links.mtu import MtuProbe
 from messaging.links.serial import ABSENT, HEARTBEAT, PIECE, SerialLink
-from messaging.links.sizes import SizeProbe
 from messaging.links.tcp import Streams
 from messaging.links.udp import Address, Beside, UdpLink
+from messaging.wire.frame import LINK_AT, LOSS_SPAN, REFUSAL, FrameCodec, Packet, Rejection
 
 if TYPE_CHECKING:
-    from messaging.doctor import Doctor
+    from messaging.links.doctor import Doctor
 
 CHECK_US = 200_000
 RENEW_US = 1_000_000
@@ -53,7 +53,7 @@ def now_us() -> int:
 class Network:
     """All links of a node, and the streams over them.
 
-    `emit` takes events for `messaging.node.Node`. `on_control` takes messages from a peer's daemon to this one.
+    `emit` takes events for `messaging.membership.node.Node`. `on_control` takes messages from a peer's daemon to this one.
     """
 
     def __init__(
@@ -82,7 +82,7 @@ class Network:
         )
         self._peers = [node.node_id for node in config.nodes if node.node_id != config.node_id]
         frames.living = lambda peer: bool(self.monitor.fresh_links(peer, now_us()))
-        self._sizes = SizeProbe()
+        self._sizes = MtuProbe()
         self._lives: dict[int, int] = {}
         self.links = [self._make(link) for link in config.links]
         self.streams = Streams(config, frames, incarnation, emit, self._ways, self._on_word)
@@ -240,7 +240,7 @@ class Network:
     @property
     def doctor(self) -> Doctor:
         if self._doctor is None:
-            from messaging.doctor import Doctor  # most nodes never need one
+            from messaging.links.doctor import Doctor  # most nodes never need one
 
             self._doctor = Doctor(self._config, self.frames, self._incarnation, running=True)
             self._doctor.ask = self._ask_findings

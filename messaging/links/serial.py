@@ -1,10 +1,10 @@
 """A serial line between two nodes: it carries heartbeats, and also their stream while no other link works.
 
-Frames (`messaging.frame`) follow each other on the line as in SLIP (RFC 1055): an END byte ends each one, and two bytes
+Frames (`messaging.wire.frame`) follow each other on the line as in SLIP (RFC 1055): an END byte ends each one, and two bytes
 with a special meaning are escaped. Other data, such as noise or the middle of a frame after a restart, end at the next
 END, and the codec drops them. The first byte of a payload is its kind:
 
-    0  a heartbeat, as on other links     1  a piece of a stream (`messaging.links.pipe`)
+    0  a heartbeat, as on other links     1  a piece of a stream (`messaging.links.serial_stream`)
 
 The line sends no faster than its speed allows. Heartbeats go before pieces of streams, so a long message delays a
 heartbeat by one piece at most. A newer heartbeat replaces one that still waits.
@@ -22,11 +22,11 @@ import random
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from messaging.clock import now_ms
+from agents.common.process.clock import now_ms
 from messaging.config import LinkConfig, MessagingConfig
-from messaging.frame import FIRST_PROBE, LINK_AT, MAX_DATAGRAM_BYTES, OVERHEAD
-from messaging.links.pipe import Pipe, read_head
+from messaging.links.serial_stream import SerialStream, read_head
 from messaging.links.udp import LinkCounters, OnProbe, ignore
+from messaging.wire.frame import FIRST_PROBE, LINK_AT, MAX_DATAGRAM_BYTES, OVERHEAD
 
 ABSENT = "-"
 END, ESCAPE, ESCAPED_END, ESCAPED_ESCAPE = 0xC0, 0xDB, 0xDC, 0xDD
@@ -260,7 +260,7 @@ class SerialLink:
         return protocol
 
     def _open_pipe(self, connection: int, protocol: asyncio.Protocol) -> PipeTransport:
-        pipe = Pipe(connection, max(1, self._baud // BITS_PER_BYTE), OVERHEAD)
+        pipe = SerialStream(connection, max(1, self._baud // BITS_PER_BYTE), OVERHEAD)
         transport = self._transport = PipeTransport(self, pipe, protocol)
         protocol.connection_made(transport)
         return transport
@@ -273,7 +273,7 @@ class SerialLink:
 class PipeTransport(asyncio.Transport):
     """The serial line as a transport of asyncio, with the methods that streams use."""
 
-    def __init__(self, line: SerialLink, pipe: Pipe, protocol: asyncio.Protocol) -> None:
+    def __init__(self, line: SerialLink, pipe: SerialStream, protocol: asyncio.Protocol) -> None:
         super().__init__()
         self.pipe = pipe
         self._line = line

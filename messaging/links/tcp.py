@@ -1,4 +1,4 @@
-"""The streams between members: TCP connections that carry authenticated records (`messaging.stream`).
+"""The streams between members: TCP connections that carry authenticated records (`messaging.wire.stream`).
 
 The node with the lower id opens the connection. It tries the links in turn, beginning with the one that was heard last,
 until the stream is open or no longer needed. The first attempt on each link is short, so that several links are tried
@@ -22,11 +22,11 @@ from collections.abc import Callable
 from messaging.config import Endpoint, MessagingConfig
 from messaging.effects import Event, StreamClosed, StreamOpened, StreamReceived
 from messaging.errors import SetupError
-from messaging.frame import FrameCodec, Rejection
-from messaging.keyring import Keyring
 from messaging.links.serial import SerialLink
 from messaging.links.udp import IP_FREEBIND, IPV6_FREEBIND, resolve
-from messaging.stream import MAX_MESSAGE_BYTES, StreamCodec, StreamRejected
+from messaging.wire.frame import FrameCodec, Rejection
+from messaging.wire.keyring import Keyring
+from messaging.wire.stream import MAX_MESSAGE_BYTES, StreamCodec, StreamRejected
 
 HANDSHAKE_TIMEOUT_S = 3.0
 ATTEMPT_PART = 4
@@ -61,7 +61,7 @@ end. Heartbeats would still arrive then, but large messages would not.
 IP_BIND_ADDRESS_NO_PORT = 24
 WRITE_HIGH_BYTES = 1024 * 1024
 CONTROL = b"\x80"
-"""First byte of messages between daemons. Messages of the core never begin with it (`messaging.messages`)."""
+"""First byte of messages between daemons. Messages of the core never begin with it (`messaging.wire.messages`)."""
 
 log = logging.getLogger("messaging")
 
@@ -144,7 +144,7 @@ class Connection(asyncio.Protocol):
 
 
 class Streams:
-    """All streams of this node. `emit` takes the events for `messaging.node.Node`."""
+    """All streams of this node. `emit` takes the events for `messaging.membership.node.Node`."""
 
     def __init__(
         self,
@@ -235,7 +235,7 @@ class Streams:
         return found
 
     def relist(self, config: MessagingConfig) -> None:
-        """Replace the list of the cluster's nodes. `messaging.node.Node` ends the streams to removed nodes."""
+        """Replace the list of the cluster's nodes. `messaging.membership.node.Node` ends the streams to removed nodes."""
         self._config = config
 
     def _codec(self, dial_to: int | None) -> StreamCodec:

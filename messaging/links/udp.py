@@ -26,7 +26,7 @@ from dataclasses import dataclass, replace
 
 from messaging.config import HOSTS, MAX_NODES, Endpoint, LinkConfig, LinkMode, MessagingConfig
 from messaging.errors import SetupError
-from messaging.frame import FIRST_PROBE, LINK_AT, MAX_DATAGRAM_BYTES
+from messaging.wire.frame import FIRST_PROBE, LINK_AT, MAX_DATAGRAM_BYTES
 
 IP_FREEBIND = 15
 IPV6_FREEBIND = 78
@@ -52,7 +52,7 @@ the link's own mode (False: as a fallback), and the sender's address.
 
 Beside = list[tuple[int, int, bytes]]
 OnProbe = Callable[[bytes, Beside], None]
-"""Function that handles a packet of a network test (`messaging.doctor`) and the control messages of its datagram."""
+"""Function that handles a packet of a network test (`messaging.links.doctor`) and the control messages of its datagram."""
 
 
 def ignore(_: bytes, __: Beside) -> None:

@@ -16,8 +16,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from agents.common.process.clock import now_ms
 from messaging.arbiter.protocol import DEFAULT_PORT, Decoder, Refused, Verdict, encode
-from messaging.clock import now_ms
 from messaging.config import MessagingConfig
 from messaging.errors import Malformed, SetupError
 from messaging.tiebreak import Surroundings, Tell

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 
 from messaging.arbiter.protocol import VERSION, Hello, Report, Verdict
 from messaging.config import MessagingConfig
+from messaging.quorum.preference import Prefer
 from messaging.tiebreak import Surroundings
-from messaging.tiebreak.preference import Prefer
 from messaging.types import Member
 
 

@@ -19,7 +19,7 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-from agents.syscalls import pidfd_open
+from agents.common.linux.syscalls import pidfd_open
 from messaging.config import HeuristicConfig
 
 log = logging.getLogger("messaging.qdisk")

@@ -28,10 +28,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from messaging.clock import now_ms
+from agents.common.linux.devices import leads_elsewhere
+from agents.common.process.clock import now_ms
+from agents.common.process.disk_thread import DiskThread, result_of
 from messaging.config import MessagingConfig
-from messaging.devices import leads_elsewhere
-from messaging.disk_thread import DiskThread, result_of
 from messaging.errors import SetupError
 from messaging.tiebreak import Surroundings, Tell
 from messaging.tiebreak.heuristics import Heuristics

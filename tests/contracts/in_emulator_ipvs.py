@@ -17,8 +17,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from agents.director import ipvs, kernel
-from agents.director.model import Forward, Real, Service
+from agents.network.director import ipvs, kernel
+from agents.network.director.model import Forward, Real, Service
 
 NUMBERS = {"client": 10, "r1": 11, "r2": 12}
 SCTP = {"type": socket.SOCK_STREAM, "proto": socket.IPPROTO_SCTP}

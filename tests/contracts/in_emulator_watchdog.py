@@ -17,8 +17,8 @@ from pathlib import Path
 
 from messaging.config import MessagingConfig, QuorumConfig, Timers, WatchdogConfig
 from messaging.errors import SetupError
-from messaging.watchdog import CLASS, Device, Watchdog
-from messaging.watchdog_core import Health
+from messaging.watchdog.core import Health
+from messaging.watchdog.device import CLASS, Device, Watchdog
 
 LONG_MS = 900_000
 """A timeout that does not end during the test, however slow the emulator is."""

@@ -13,8 +13,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from agents.paths import AgentPaths
-from agents.runner import Runner
+from agents.runner.core import Runner
+from agents.runner.paths import AgentPaths
 from agents.types import AgentId, Operation
 
 

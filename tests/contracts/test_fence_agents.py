@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 from fence_room import Room, device
 
-from agents.paths import AgentPaths
-from agents.runner import Runner
+from agents.runner.core import Runner
+from agents.runner.paths import AgentPaths
 from agents.types import AgentId, Operation, OperationResult
 from fencing.abilities import from_metadata
 from fencing.core import STATUS_OFF, STATUS_ON, parse_list

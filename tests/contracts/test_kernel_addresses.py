@@ -162,8 +162,8 @@ def test_both_programs_announce_an_address_alike(network: Namespace, tmp_path: P
     """RFC 5227 3 and RFC 4861 7.2.6. One program is in C, because clients wait for its first packet."""
     script = tmp_path / "heard.py"
     script.write_text(HEARD)
-    subprocess.run(["cc", "-o", tmp_path / "announce", ROOT / "agents/announce.c"], check=True)
+    subprocess.run(["cc", "-o", tmp_path / "announce", ROOT / "agents/common/net/announce.c"], check=True)
     network.run(f"ip addr add {ip}/{'64' if ':' in ip else '24'} dev d0 {'nodad' if ':' in ip else ''}")
-    programs = f'"{tmp_path}/announce" "{sys.executable} -I -S {ROOT}/agents/garp.py announce"'
+    programs = f'"{tmp_path}/announce" "{sys.executable} -I -S {ROOT}/agents/common/net/garp.py announce"'
     quick, plain = network.run(f"{sys.executable} {script} {ip} {programs}").split()
     assert quick == plain

@@ -12,7 +12,7 @@ import pytest
 from namespace import Namespace
 
 import agents
-from agents.conditions import routes
+from agents.checks import routes
 
 pytestmark = pytest.mark.needs("root", "namespaces")
 
@@ -32,7 +32,7 @@ print(socket.inet_ntoa(min(heard)), socket.inet_ntoa(max(heard)))
 """
 SENDERS = """
 import socket, sys
-from messaging.segment import ArpAsker
+from messaging.links.arp import ArpAsker
 raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
 raw.bind(("d1", 0x806))
 raw.settimeout(60)
@@ -42,7 +42,7 @@ for interface in sys.argv[1:]:
 """
 WATCH = """
 import asyncio, pathlib, subprocess, sys
-from agents.inputs import Inputs
+from agents.runner.input_watch import Inputs
 from agents.types import AgentId
 async def main():
     news, folder = asyncio.Queue(), pathlib.Path.cwd()
@@ -150,7 +150,9 @@ def test_a_kept_interface_is_down_while_its_addresses_are_elsewhere(network, act
 
 def test_a_neighbour_does_not_reach_the_node_through_an_adopted_interface(network, tmp_path):
     mac = "00:00:5e:00:02:33"
-    adopt = "from crm.keepalived.process import adopt_interfaces; from ipaddress import ip_address; "
+    adopt = (
+        "from crm.workflows.migration.keepalived.process import adopt_interfaces; from ipaddress import ip_address; "
+    )
     adopt += f"adopt_interfaces({{('d0', '{mac}'): [ip_address('2001:db8::9')]}})"
     with Namespace(tmp_path) as other:
         network.run(
@@ -187,7 +189,9 @@ def test_the_inputs_of_agents_are_watched(network, tmp_path):
 @pytest.mark.parametrize("virtual", [False, True])
 def test_another_holder_is_found_and_this_machine_is_none(network, act, tmp_path, virtual):
     ips, mac = ["192.0.2.9", "2001:db8::9", "fe80::9"], "00:00:5e:00:01:33"
-    look = "import sys; from agents.conditions.holders import others; print([others([ip]) for ip in sys.argv[1:]])"
+    look = (
+        "import sys; from agents.checks.duplicate_address import others; print([others([ip]) for ip in sys.argv[1:]])"
+    )
     ask = shlex.join([sys.executable, "-c", look, *ips])
     network.run("ip address add fe80::1/64 dev d0 nodad")
     act(

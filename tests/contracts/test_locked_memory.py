@@ -12,7 +12,7 @@ pytestmark = pytest.mark.needs("root")
 LIMIT = 1 << 20
 DAEMON = """
 import threading
-from messaging.realtime import harden
+from agents.common.process.realtime import harden
 
 print(*(line for line in harden() if "memory" in line))
 thread = threading.Thread(target=bytes, args=(64 << 20,))

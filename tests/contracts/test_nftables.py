@@ -1,6 +1,6 @@
 """The Director's assumptions about nftables and conntrack, checked in a separate network namespace.
 
-Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/integration/test_director.py sends connections
+Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/integration/recipes/test_director.py sends connections
 through whole tables.
 """
 
@@ -14,15 +14,15 @@ from pathlib import Path
 import pytest
 from namespace import Namespace
 
-from agents.director import nft
-from agents.director.model import Real, Service
+from agents.network.director import nft
+from agents.network.director.model import Real, Service
 
 pytestmark = pytest.mark.needs("root", "namespaces", "nft")
 
 ROOT = Path(__file__).resolve().parents[2]
 WEB = Service("web", "10.9.8.100", 80, (), persistence_s=60)
 FORGET = f"""{sys.executable} -c 'import sys; sys.path.insert(0, "{ROOT}")
-from agents.director.flows import forget
+from agents.network.director.flows import forget
 print(forget(("10.9.8.100", 80), {{("10.9.8.2", 80)}}))'"""
 
 

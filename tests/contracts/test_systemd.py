@@ -18,8 +18,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.needs("systemd", "/sys/fs/cgr
 ROOT = Path(__file__).resolve().parents[2]
 OURS = (
     "crm/daemon/vigild.service",
-    "crm/remote/vigil-remote.service",
-    "crm/gateway/vigil-gateway.service",
+    "crm/daemon/remote/vigil-remote.service",
+    "crm/daemon/gateway/vigil-gateway.service",
     "messaging/arbiter/vigil-arbiter.service",
 )
 RUN_RESOURCES = ("vigild", "vigil-remote")

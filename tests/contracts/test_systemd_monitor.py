@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from systemd_machine import SystemdMachine
 
-from agents.unit_watch import MAX_RESTARTS
+from agents.runner.systemd.watch import MAX_RESTARTS
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("systemd", "/sys/fs/cgroup/systemd")]
 

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 from namespace import Namespace
 
-from agents import garp
+from agents.common.net import garp
 
 pytestmark = pytest.mark.needs("root", "namespaces")
 
 MAC = "00:00:5e:00:01:33"
 WATCH = """
 import asyncio, subprocess, sys
-from agents.links import Links
+from agents.common.net.link_events import Links
 async def main():
     lost = asyncio.Queue()
     links = Links(lost.put_nowait)

@@ -15,7 +15,7 @@ mkdir "a b" && echo row > "a b/file" && chown -R 1501:1601 "a b" && chmod 700 "a
 accounts() { echo "app:x:$1:$2::/:/bin/false" > passwd; echo "app:x:$2:" > group; }
 accounts 1501 1601 && mount --bind passwd /etc/passwd && mount --bind group /etc/group
 export OCF_RESKEY_volume=shop OCF_RESKEY_device=$DEVICE OCF_RESKEY_CRM_meta_timeout=200000 HA_RSCTMP=/run
-step() { echo '{"order": "{\"name\": \"shop\", \"folders\": [\"'"$PWD"'/a b\"]}"}' | $VIGIL_PYTHON -m agents.volumes $1; }
+step() { echo '{"order": "{\"name\": \"shop\", \"folders\": [\"'"$PWD"'/a b\"]}"}' | $VIGIL_PYTHON -m agents.storage.drbd $1; }
 job() { said=$(step $1); while [[ $said = *'"ended": false'* ]]; do said=$(step progress); done; echo "$said"; }
 serving() { OCF_RESKEY_folders="'$PWD/a b'" $AGENT $1; }
 

@@ -12,7 +12,7 @@ from typing import Any
 import emulator
 import pytest
 
-from messaging import watchdog
+from messaging.watchdog import device
 
 HEADER = Path("/usr/include/linux/watchdog.h")
 READ, WRITE = 2, 1
@@ -35,18 +35,18 @@ def number_of(name: str) -> int:
 @pytest.mark.parametrize(
     ("name", "ours"),
     [
-        ("WDIOC_GETSUPPORT", watchdog.GET_SUPPORT),
-        ("WDIOC_SETTIMEOUT", watchdog.SET_TIMEOUT),
-        ("WDIOC_GETTIMEOUT", watchdog.GET_TIMEOUT),
-        ("WDIOC_SETPRETIMEOUT", watchdog.SET_PRETIMEOUT),
-        ("WDIOC_GETPRETIMEOUT", watchdog.GET_PRETIMEOUT),
+        ("WDIOC_GETSUPPORT", device.GET_SUPPORT),
+        ("WDIOC_SETTIMEOUT", device.SET_TIMEOUT),
+        ("WDIOC_GETTIMEOUT", device.GET_TIMEOUT),
+        ("WDIOC_SETPRETIMEOUT", device.SET_PRETIMEOUT),
+        ("WDIOC_GETPRETIMEOUT", device.GET_PRETIMEOUT),
     ],
 )
 def test_our_ioctl_numbers_are_those_of_the_kernel(name: str, ours: int) -> None:
     assert ours == number_of(name)
 
 
-@pytest.mark.parametrize(("name", "ours"), [("MAGICCLOSE", watchdog.MAGIC_CLOSE), ("ALARMONLY", watchdog.ALARM_ONLY)])
+@pytest.mark.parametrize(("name", "ours"), [("MAGICCLOSE", device.MAGIC_CLOSE), ("ALARMONLY", device.ALARM_ONLY)])
 def test_our_flags_of_abilities_are_those_of_the_kernel(name: str, ours: int) -> None:
     found = re.search(rf"#define\s+WDIOF_{name}\s+(0x\w+)", HEADER.read_text())
     assert found is not None

@@ -31,7 +31,7 @@ pytestmark = [pytest.mark.extended, pytest.mark.needs("systemd", str(SYSTEM), "c
 BUILD = "cd source; SITE=no PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels BUILD_PYTHON=python3 PYTHONPATH=$(echo /usr/share/python-wheels/pip-*)"
 DESCRIBE_ALL = """
 from agents.types import AgentId
-from crm.editing.catalogue import Installed
+from crm.admin.editing.catalogue import Installed
 agents = Installed()
 print(len([agents.describe(AgentId('ocf', each, name)) for each in agents.providers() for name in agents.types('ocf', each)]), 'agents')
 """

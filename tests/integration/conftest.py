@@ -25,12 +25,12 @@ from typing import Any
 import evidence
 import pytest
 
-from crm.api.errors import ApiError
-from crm.lab import cluster, layout
-from crm.lab.client import ask
-from crm.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
-from crm.lab.node_init import MARKER
+from agents.common.ipc.errors import ApiError
 from crm.shell import main as shell
+from crm.shell.lab import cluster, layout
+from crm.shell.lab.client import ask
+from crm.shell.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
+from crm.shell.lab.node_init import MARKER
 
 ANSWER_LIMIT_S = 300.0
 """Time limit for a wait. Only a failing test may reach it: beside three other labs, a step takes five times as long."""
@@ -253,10 +253,10 @@ def _role(command: str) -> str:
         ("crm.daemon.supervisor", "vigild"),
         ("-m messaging.arbiter", "other"),
         ("-m messaging", "messaging"),
-        ("crm.daemon.worker", "other"),
+        ("crm.daemon.scheduler.worker", "other"),
         ("crm.daemon", "crm"),
-        ("crm.lab.node_init", "init"),
-        ("-m crm.remote", "remote"),
+        ("crm.shell.lab.node_init", "init"),
+        ("-m crm.daemon.remote", "remote"),
         ("webserver.py start", "web"),
     ):
         if word in command:

@@ -77,7 +77,7 @@ def guides_work(server: Server) -> None:
     typed(server, "useradd carol; echo carol:sesame | chpasswd; echo 'auth required pam_deny.so' > /etc/pam.d/other")
     for password, answer in (("sesame", "carol"), ("wrong", "null")):
         proof = f'{{"user": "carol", "password": "{password}"}}'
-        assert answer in typed(server, f"echo '{proof}' | {PYTHON} -m crm.daemon.proofs")
+        assert answer in typed(server, f"echo '{proof}' | {PYTHON} -m crm.daemon.auth.logins")
 
     trusted = f"{PYTHON} -c 'import ssl; print(ssl.get_default_verify_paths().openssl_capath)'"
     assert typed(server, f"readlink -m $({trusted})") == "/etc/ssl/certs\n"

@@ -67,7 +67,7 @@ def test_the_oldest_system_loads_every_module_and_mirrors_a_folder(dist: Path, t
             give(server, dist, "vigil_*_amd64.deb", "vigil.deb")
             apt(server, "install ./vigil.deb rsync")
         both.alpha.write("/root/load.py", LOAD_ALL)
-        assert "agents.folders.ledger" in typed(both.alpha, f"{PYTHON} load.py").split()
+        assert "agents.storage.mirror.ledger" in typed(both.alpha, f"{PYTHON} load.py").split()
         both.form()
         both.served_by("beta")
         typed(both.beta, "mkdir /srv/pages; echo first > /srv/pages/first")

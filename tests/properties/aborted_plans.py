@@ -8,18 +8,18 @@ import random
 
 from shipped_sites import FOLLOWS
 
-from agents.replicated.record import PROPERTY, Record
+from agents.common.formats.replication_record import PROPERTY, ReplicationRecord
+from crm.admin.verbs.constraints import moves
+from crm.admin.verbs.documents import DocumentTarget
+from crm.admin.verbs.lifecycle import resource_in
 from crm.cib import nvpairs
+from crm.forecast.rehearsal.fault_simulation import fail
 from crm.policy.agent_values.effects import Effects
 from crm.policy.inject import OperationSpec, child
 from crm.policy.model import Clone, Primitive
 from crm.policy.replicas import records
 from crm.policy.schedule import schedule
 from crm.policy.simulate import StatusSection, execute
-from crm.rehearsal.play import fail
-from crm.verbs import moves
-from crm.verbs.documents import DocumentTarget
-from crm.verbs.lifecycle import resource_in
 
 MAX_PLANS = 200
 RETURN_S = 16 * 60
@@ -88,7 +88,7 @@ class AbortingCluster:
         self.set(node, dict.fromkeys(values) if action.task == "stop" else values)
         if has_record and action.task == "promote":
             others = tuple(each.name for each in self.state.nodes if each.name != node)
-            record = Record("1", 1, self.now, node, others, synchronous=True).text()
+            record = ReplicationRecord("1", 1, self.now, node, others, synchronous=True).text()
             options = self.cib.find("configuration/crm_config")
             nvpairs.put(self.cib, options, "cluster_property_set", PROPERTY.format(name), record)
 

@@ -12,16 +12,16 @@ from pathlib import Path
 
 from lxml import etree
 
-from agents.guests.facts import CONTAINER, MACHINE
+from agents.services.guests.facts import CONTAINER, MACHINE
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar.statements import parse
+from crm.admin.verbs.lifecycle import resource_in
 from crm.cib.settings import Reader
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar.statements import parse
-from crm.protect import needs, resources
-from crm.protect.folders import resources as folders
-from crm.protect.guests import resources as guests
-from crm.protect.wish import NeedsWish
-from crm.verbs.lifecycle import resource_in
-from crm.wizards import plans, recipes
+from crm.workflows.protect import needs, resources
+from crm.workflows.protect.folders import resources as folders
+from crm.workflows.protect.guests import resources as guests
+from crm.workflows.protect.request import NeedsRequest
+from crm.workflows.wizards import plans, recipes
 
 MANUAL = Path(__file__).resolve().parents[2] / "docs"
 NODES = ("n1", "n2")
@@ -155,7 +155,7 @@ def ordered(site, first, then):
 
 
 def needing(options, site, first, then):
-    needs.write(site, then, NeedsWish(**dict.fromkeys(options.split(), (first,))))
+    needs.write(site, then, NeedsRequest(**dict.fromkeys(options.split(), (first,))))
 
 
 TIES = {

@@ -9,9 +9,9 @@ from lxml import etree
 
 from agents.types import AgentId, OperationResult
 from crm.cib.digest import operation_digest
-from crm.controller.graph import parse
-from crm.executor.history import LrmWriter, entries
-from crm.executor.types import AgentTraits, Order
+from crm.core.controller.transitions.graph import parse
+from crm.core.executor.history import LrmWriter, entries
+from crm.core.executor.types import AgentTraits, Order
 from crm.policy.schedule import schedule
 
 NOW = 1_700_000_000

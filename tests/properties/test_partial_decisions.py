@@ -18,9 +18,9 @@ from random_clusters import RandomCluster
 from random_events import Events, set_pair
 
 from crm.cib import xml
-from crm.daemon.documents import Documents
-from crm.daemon.small_changes import SmallChanges
-from crm.daemon.worker import OK, decide
+from crm.daemon.scheduler.documents import Documents
+from crm.daemon.scheduler.incremental import IncrementalScheduler
+from crm.daemon.scheduler.worker import OK, decide
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import effective_now
@@ -38,7 +38,7 @@ def seeds() -> range:
 
 def live(cib: _Element, events: Events, now: int, where: str) -> Counter[str]:
     """Apply random events. After each one, decide for the part and then for the whole, until the cluster is idle."""
-    standing, counted = SmallChanges(), Counter[str]()
+    standing, counted = IncrementalScheduler(), Counter[str]()
     for _ in range(EVENTS):
         # Failed monitors are the main use of partial decisions, so they are the most frequent event.
         event = events.fail_monitor(now) if events.random.random() < 0.7 else events.happen(now)
@@ -130,7 +130,7 @@ def test_the_worker_answers_for_a_part_what_it_answers_for_the_whole() -> None:
     parts = 0
     for seed in range(6):
         cib, now = simple(seed), 1_700_000_000
-        events, standing, documents = Events(cib, random.Random(seed)), SmallChanges(), Documents()
+        events, standing, documents = Events(cib, random.Random(seed)), IncrementalScheduler(), Documents()
         for _ in range(12):
             now += 10
             document = xml.to_bytes(cib)
@@ -159,6 +159,8 @@ def test_an_error_in_the_partial_decision_falls_back_to_the_whole(
     def fails(*_: object) -> None:
         raise ValueError("a fault of our own")
 
-    monkeypatch.setattr(SmallChanges, "decide", fails)
-    assert decide(document, 1_700_000_000, Documents(), SmallChanges()) == decide(document, 1_700_000_000, Documents())
+    monkeypatch.setattr(IncrementalScheduler, "decide", fails)
+    assert decide(document, 1_700_000_000, Documents(), IncrementalScheduler()) == decide(
+        document, 1_700_000_000, Documents()
+    )
     assert "a fault of our own" in caplog.text

@@ -12,7 +12,7 @@ from crm.policy.assign import assign
 from crm.policy.assign.criteria import apply_criteria
 from crm.policy.assign.gather import gather, has_influence
 from crm.policy.assign.implicit import add_implicit_constraints
-from crm.policy.assign.quiet import Quiet
+from crm.policy.assign.neutral_resources import NeutralResources
 from crm.policy.assign.state import Run
 from crm.policy.constraints.model import Colocation
 from crm.policy.constraints.read import Constraints, read_constraints
@@ -252,7 +252,7 @@ def test_gathering_agrees_with_its_literal_description(text: str, prune: bool, s
     run = Run(state, constraints.locations, constraints.colocations, {})
     apply_criteria(run)
     add_implicit_constraints(run)
-    run.quiet = Quiet(run) if quiet else None
+    run.quiet = NeutralResources(run) if quiet else None
     literal = Literal(run)
     for rsc in state.all_resources:
         for c in run.effective.of_primary(rsc):

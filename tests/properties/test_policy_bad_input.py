@@ -13,7 +13,7 @@ from lxml import etree
 from mutations import mutate
 from random_clusters import RandomCluster
 
-from crm.cib.verify import verify
+from crm.cib.validation.verify import verify
 from crm.policy import inject
 from crm.policy.explain import Explanation
 from crm.policy.render import simulation

@@ -8,8 +8,8 @@ import pytest
 from random_clusters import RandomCluster
 
 from crm.cib import xml
-from crm.daemon.documents import Documents
-from crm.daemon.worker import OK, decide
+from crm.daemon.scheduler.documents import Documents
+from crm.daemon.scheduler.worker import OK, decide
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 

@@ -18,14 +18,14 @@ from lxml import etree
 from random_clusters import RandomCluster
 
 from crm.cib import xml
+from crm.forecast.rehearsal.fault_simulation import rest
+from crm.forecast.why.candidates import Proposal
+from crm.forecast.why.proposals import Way, changed, ways_out
 from crm.policy.model import Primitive
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
-from crm.rehearsal.play import rest
 from crm.shell.commandline.tree import run as crm
 from crm.shell.shell import Shell
-from crm.why.candidates import Proposal
-from crm.why.proposals import Way, changed, ways_out
 
 NOW = 1_700_000_000
 ASKED = 3

@@ -15,7 +15,8 @@ from lxml import etree
 from random_clusters import RandomCluster
 from test_policy_random_clusters import seeds
 
-from crm.controller import graph, status
+from crm.core.controller import status
+from crm.core.controller.transitions import graph
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.model import Primitive
 from crm.policy.schedule import Transition, schedule

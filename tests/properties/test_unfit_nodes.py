@@ -7,24 +7,26 @@ import pytest
 from aborted_plans import AbortingCluster
 from shipped_sites import built
 
-from crm.cib import node_faults, nvpairs
-from crm.cib.node_faults import ATTRIBUTE, OPTION, Fault, Kind, Phase
-from crm.commands.command import ANYBODY
-from crm.commands.resources import RenewDefaults
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar.statements import parse
-from crm.fitness import requirements
+from crm.admin.commands.command import ANYBODY
+from crm.admin.commands.resources import RenewDefaults
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar.statements import parse
+from crm.admin.verbs import generated_settings
+from crm.admin.verbs.constraints import moves
+from crm.admin.verbs.documents import DocumentTarget
+from crm.cib import nvpairs
+from crm.cib.records import node_faults
+from crm.cib.records.node_faults import ATTRIBUTE, OPTION, Fault, Kind, Phase
+from crm.forecast.rehearsal.inputs import of_file
+from crm.forecast.rehearsal.outcome import Effect
+from crm.forecast.rehearsal.run import rehearse
+from crm.forecast.why.answer import answer
+from crm.health.node_health import requirements
 from crm.health.row import Health, Level
+from crm.health.status.read import read
 from crm.policy import inject
 from crm.policy.model import FenceNode
 from crm.policy.schedule import schedule
-from crm.rehearsal.outcome import Effect
-from crm.rehearsal.question import of_file
-from crm.rehearsal.run import rehearse
-from crm.verbs import generated, moves
-from crm.verbs.documents import DocumentTarget
-from crm.verbs.status.read import read
-from crm.why.answer import answer
 
 SERVING = {
     "protect": "shop",
@@ -273,7 +275,7 @@ def test_one_command_renews_the_service_of_an_earlier_release_and_restarts_nothi
     assert RenewDefaults().run(target, ANYBODY) and not RenewDefaults().run(target, ANYBODY)
     site.cib = target.load()
     assert site.stays() and not site.findings("defaults-outdated")
-    for option in generated.SERVICE:
+    for option in generated_settings.SERVICE:
         owners = f"//nvpair[@name='{option}']/../../@id"
         assert sorted(site.cib.xpath(owners)) == sorted(new.xpath(owners))
 

@@ -1,4 +1,4 @@
-"""Prints the agents, parameters and options of the checkout in the current folder, as `crm.releases` names them.
+"""Prints the agents, parameters and options of the checkout in the current folder, as `crm.config.releases` names them.
 
     python tests/releases/features.py > tests/releases/features/VERSION.txt
 

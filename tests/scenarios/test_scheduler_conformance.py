@@ -14,10 +14,10 @@ import pytest
 from conformance_levels import LEVELS, RECORDED, TIMES, differing_levels
 
 from crm.cib import xml
-from crm.daemon.documents import Documents
-from crm.daemon.worker import OK, decide
+from crm.daemon.scheduler.documents import Documents
+from crm.daemon.scheduler.worker import OK, decide
 from crm.policy.state import effective_now
-from crm.tools import crm_simulate
+from crm.shell.tools import crm_simulate
 
 ROOT = Path(__file__).resolve().parents[2]
 LARGE_SETS = ("cases", "reduced", "random")

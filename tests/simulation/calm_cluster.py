@@ -12,7 +12,7 @@ import pytest
 
 from crm.cib.operations import Kind
 from crm.cib.operations import Operation as Change
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster import course, swarm
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration

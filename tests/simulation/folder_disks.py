@@ -1,4 +1,4 @@
-"""Stands in for `agents.folders.machine`: disks in memory, and transfers that happen when the world makes a step.
+"""Stands in for `agents.storage.mirror.host`: disks in memory, and transfers that happen when the world makes a step.
 
 The real rules judge these disks. Each file is written once and has a name of its own, so nobody may ever delete one.
 The lab's tests cover what is left out here: rsync, inotify, mounts, and files that change.
@@ -7,10 +7,10 @@ The lab's tests cover what is left out here: rsync, inotify, mounts, and files t
 import math
 from types import SimpleNamespace
 
-from agents.folders import merging, rules
-from agents.folders.copy import SERVED_S
-from agents.folders.rules import Edit, Evidence, Health, Kind, Notes, Progress, Row
-from agents.folders.source import Standing
+from agents.storage.mirror import merging, rules
+from agents.storage.mirror.local_copy import SERVED_S
+from agents.storage.mirror.rules import Edit, Evidence, Health, Kind, Notes, Progress, Row
+from agents.storage.mirror.source import Standing
 
 
 class Disk:

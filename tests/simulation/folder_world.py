@@ -21,16 +21,16 @@ from xml.etree import ElementTree
 
 from folder_disks import Disk, Machine
 
-from agents.folders.agent import Folders
-from agents.folders.cluster import Members
-from agents.folders.keeper import Keeper
-from agents.folders.rules import LEFT_S, MANY
-from agents.replicated import record
-from agents.replicated.loop import CALM_S
-from agents.replicated.rules import NEVER
+from agents.common.formats import replication_record
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.keeper.loop import CALM_S
+from agents.keeper.rules import NEVER
 from agents.sdk import AgentFailure
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.storage.mirror.agent import Folders
+from agents.storage.mirror.cluster import Members
+from agents.storage.mirror.keeper import Keeper
+from agents.storage.mirror.rules import LEFT_S, MANY
 
 NAMES = ("n1", "n2", "n3")
 STEP_S, DEADTIME_S, MAX_LAG_S = 0.25, 1.0, 15
@@ -349,10 +349,10 @@ class World:
 
     def promote(self, node):
         chosen, began_s = bool(node.attributes.get("f-take-over")), self.now_s
-        before = record.parse(self.stored)
+        before = replication_record.parse(self.stored)
         if succeeded := self.ask(node, "promote"):
             self.judge(node, before, began_s, chosen=chosen)
-        for each in self.nodes.values() if record.parse(self.stored) != before else ():
+        for each in self.nodes.values() if replication_record.parse(self.stored) != before else ():
             each.by_hand = set()  # The cluster's own work is later now.
         if not succeeded:
             self.stop(node)
@@ -365,7 +365,7 @@ class World:
     # --- the promises
 
     def judge(self, node, before, began_s, *, chosen):
-        files, now = node.disk.files.keys(), record.parse(self.stored)
+        files, now = node.disk.files.keys(), replication_record.parse(self.stored)
         self.counts["promotion"] += 1
         self.require(now and now.primary == node.name, "record", f"{node.name} serves under {self.stored}")
         self.require(any(f"{node.name} serves, because" in each for each in self.story), "log", node.name)
@@ -394,7 +394,7 @@ class World:
         node, limit_s = self.serving, self.now_s - MAX_LAG_S - KNOWN_S
         if node and node.keeper and self.is_agreed and max(node.life.began_s, self.view_s, self.served_s) < limit_s:
             self.safe.update(name for name, made_s in self.last.items() if made_s < limit_s)
-        for spare in map(self.nodes.get, record.parse(self.stored).standbys if self.stored else ()):
+        for spare in map(self.nodes.get, replication_record.parse(self.stored).standbys if self.stored else ()):
             lacking = sorted(self.safe - spare.disk.files.keys())
             self.require(
                 spare.is_damaged or not lacking, "safe files", f"the record names {spare.name} without {lacking}"
@@ -404,10 +404,10 @@ class World:
 
     def choose(self, node):
         self.tell(f"a person chooses {node.name}")
-        node.attributes["f-take-over"] = record.RESTORE
+        node.attributes["f-take-over"] = replication_record.RESTORE
 
     def is_whole(self):
-        now = record.parse(self.stored)
+        now = replication_record.parse(self.stored)
         return self.serving and len(now.standbys) == 2
 
     def run_until(self, is_done, seconds):

@@ -19,8 +19,8 @@ from crm.simulator.machine import RUN_DIR, STATE_DIR, Disk, Session
 from crm.simulator.swarm import Mode, Swarm
 from crm.simulator.world import World as SimulatedWorld
 from messaging.config import Endpoint, LinkConfig, LinkMode, MessagingConfig, NodeConfig, QuorumConfig, Timers
+from messaging.daemon.persist import StateStore
 from messaging.effects import CrmMulticast, CrmSend, EvidenceChanged
-from messaging.persist import StateStore
 from messaging.types import Delivered, Direct, MessagingEvent, View, ViewId
 
 TIMERS = Timers(keepalive_ms=200, warntime_ms=500, deadtime_ms=1000, initdead_ms=3000, vouch_ms=3000)

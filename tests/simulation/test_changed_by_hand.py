@@ -10,10 +10,10 @@ from test_guest_in_maintenance import cluster_with
 from test_live_migration_meanwhile import prefer
 
 from agents.types import Operation
-from crm.cib.looks import UNWATCHED
 from crm.cib.operations import Kind
 from crm.cib.operations import Operation as Change
-from crm.executor import core as executor
+from crm.cib.records.reprobes import UNWATCHED
+from crm.core.executor import core as executor
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import PROMOTED, STARTED
 from crm.simulator.cluster.configuration import Configuration

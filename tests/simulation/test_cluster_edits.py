@@ -7,9 +7,10 @@ import random
 import pytest
 from lxml import etree
 
-from crm.cib import verify, xml
+from crm.cib import xml
 from crm.cib.operations import Applied, Kind, Operation, apply
 from crm.cib.report import Severity
+from crm.cib.validation import verify
 from crm.simulator.cluster import cluster_edits, configuration, editing
 
 NODES = ["n1", "n2"]

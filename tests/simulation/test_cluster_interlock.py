@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from crm.interlock.table import Interlock
+from crm.core.interlock.table import Interlock
 from crm.simulator.cluster import editing, mutants
 from crm.simulator.cluster.course import Course, run
 from crm.simulator.cluster.dice import Dice

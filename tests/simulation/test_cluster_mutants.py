@@ -9,8 +9,8 @@ import pytest
 from test_meddling import NOTICED
 from test_statements import CAUGHT
 
-from crm.controller.core import Controller
-from crm.controller.transition import Transition
+from crm.core.controller.core import Controller
+from crm.core.controller.transitions.engine import Transition
 from crm.simulator.cluster import mutants
 from crm.simulator.cluster.course import run
 

@@ -1,6 +1,6 @@
 """Regression seeds of whole clusters, named after the fault that each one found.
 
-The rules behind them have tests of their own in tests/unit/controller.
+The rules behind them have tests of their own in tests/unit/crm/core/controller.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from calm_cluster import play, primitive
 
-from crm.daemon import small_changes
+from crm.daemon.scheduler import incremental
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 
@@ -36,11 +36,11 @@ def test_a_failed_service_is_recovered_as_by_the_whole_decision() -> None:
 
 
 def test_a_shortcut_that_overlooks_a_dependent_service_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(small_changes, "related", lambda _: {"p0": 0, "p1": 1, "p2": 2})
+    monkeypatch.setattr(incremental, "related", lambda _: {"p0": 0, "p1": 1, "p2": 2})
     failure = failure_after_a_crash()
     assert "differs from the whole one" in failure and "p1_stop_0" in failure
 
 
 def test_an_error_in_the_shortcut_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(small_changes, "schedule", None)
+    monkeypatch.setattr(incremental, "schedule", None)
     assert "the decision about a small change failed" in failure_after_a_crash()

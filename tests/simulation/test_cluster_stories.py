@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from crm.alerts.configuration import Configuration
-from crm.alerts.core import Alerts, Effect, Run
 from crm.cib import xml
-from crm.events import follow, words
+from crm.core.events import follow, words
+from crm.health.alerts.configuration import Configuration
+from crm.health.alerts.core import Alerts, Effect, Run
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.course import run
 from crm.simulator.cluster.world import ClusterWorld

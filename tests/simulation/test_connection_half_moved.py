@@ -11,11 +11,11 @@ from test_guest_in_maintenance import cluster_with
 from agents.types import Operation, OperationResult
 from crm.cib.operations import Kind
 from crm.cib.operations import Operation as Change
-from crm.daemon.node import Node
-from crm.daemon.remotes import Remotes
+from crm.core.remote_link.channel import Stream
+from crm.core.remote_link.frames import Unreachable
+from crm.daemon.executor.remotes import Remotes
+from crm.daemon.node.assembly import Node
 from crm.policy.state import unpack
-from crm.remote.link.channel import Stream
-from crm.remote.link.frames import Unreachable
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course

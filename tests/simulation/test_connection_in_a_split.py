@@ -7,7 +7,7 @@ from calm_cluster import fence_device, play, primitive, seed_for
 from test_remote_reconnects import CONNECTION
 
 from crm.cib.operations import Kind, Operation
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.remotes import FIRST_ID

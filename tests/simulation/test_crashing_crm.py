@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from calm_cluster import fence_device, play, primitive
 
-from crm.controller.crashes import MAX_RESTARTS
+from crm.core.controller.crashes import MAX_RESTARTS
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 

@@ -6,9 +6,9 @@ import pytest
 from calm_cluster import Story, fence_device, play, primitive
 
 from crm.api.server import Call
-from crm.daemon.clock import epoch_s
+from crm.daemon.base.clock import epoch_s
 from crm.daemon.methods.fencing import FencingMethods
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course

@@ -10,20 +10,20 @@ import pytest
 from calm_cluster import play
 from test_dead_server import SOON_MS, cluster
 
+from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from agents.types import OcfCode
-from crm.api.errors import UNKNOWN_METHOD, ApiError
 from crm.api.server import Call
 from crm.daemon.methods.fencing import FencingMethods
-from crm.daemon.node import Node
-from crm.daemon.overview import overview
+from crm.daemon.node.assembly import Node
+from crm.daemon.node.overview import overview
+from crm.health.status.fence_notices import due_ons
+from crm.health.status.model import as_notices
 from crm.simulator.cluster.box import Box, Job
 from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.power import Power
-from crm.verbs.status.fence_notices import due_ons
-from crm.verbs.status.model import as_notices
-from fencing.due import REPEAT_MS
+from fencing.pending_on import REPEAT_MS
 
 AGAIN_MS = 25_000
 """Time in which the cluster repeats an `on` at least once."""

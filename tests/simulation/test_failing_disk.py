@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from messaging_world import TIMERS, World, make_config
 
-from messaging import electorate_requests
 from messaging.config import QuorumConfig
+from messaging.daemon import electorate_requests
 from messaging.effects import Relisted, WishMade
-from messaging.node import Node
-from messaging.view_numbers import SEQUENCE_RESERVE
+from messaging.membership.node import Node
+from messaging.membership.view_numbers import SEQUENCE_RESERVE
 
 LIMIT_MS = 10 * TIMERS.deadtime_ms
 

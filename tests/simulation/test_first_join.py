@@ -9,7 +9,7 @@ from calm_cluster import play
 from test_newcomer_in_a_split import configuration, hosts, split, switch_off_n2
 
 from crm.cib.operations import Kind, Operation
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.course import Course
 

@@ -5,10 +5,10 @@ from collections import Counter
 import pytest
 from folder_world import Broken, live
 
-from agents.folders import rules
-from agents.folders.keeper import Keeper
-from agents.folders.rules import Health, Work
-from agents.folders.words import Condition
+from agents.common.formats.mirror_attributes import Condition
+from agents.storage.mirror import rules
+from agents.storage.mirror.keeper import Keeper
+from agents.storage.mirror.rules import Health, Work
 
 SEEDS = range(20)
 MORE_SEEDS = range(100, 400)

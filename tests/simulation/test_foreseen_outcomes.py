@@ -9,9 +9,9 @@ import pytest
 from calm_cluster import fence_device, play, primitive
 from test_guest_in_maintenance import MONITOR, cluster_with
 
+from crm.admin.commands import nodes, resources
+from crm.admin.commands.command import Command
 from crm.cib.operations import Kind, Operation
-from crm.commands import nodes, resources
-from crm.commands.command import Command
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.statements import plans, sequence

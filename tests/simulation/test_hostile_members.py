@@ -9,8 +9,8 @@ from messaging_world import World
 
 from messaging.effects import DatagramReceived, Effect, SendDatagram, SendStream, StreamReceived
 from messaging.errors import InvariantBroken
-from messaging.messages import MAX_NUMBER, Heartbeat, Row, encode
 from messaging.types import ViewId
+from messaging.wire.messages import MAX_NUMBER, Heartbeat, Row, encode
 
 
 def spoilt(rng: random.Random, honest: bytes) -> bytes:

@@ -12,8 +12,9 @@ from crm.simulator.last_node import LastNodeRounds, Story
 from crm.simulator.swarm import Mode, Swarm
 from crm.simulator.watch import Watch
 from crm.simulator.world import World
-from messaging import answers, forecast
+from messaging.daemon import queries
 from messaging.effects import WaitingEnded
+from messaging.quorum import forecast
 from messaging.types import ConfirmedOff
 
 CALM_MS = 10 * TIMERS.deadtime_ms
@@ -68,7 +69,7 @@ def test_each_story_keeps_the_rules_and_ends_with_both_nodes_together(mode, stor
     pair = Pair(mode, seed=stays)
     pair.rounds.play(story, stays, 3 - stays)
     assert pair.world.agree({1, 2})
-    assert not answers.standing(pair.world.machines[stays].core).off
+    assert not queries.standing(pair.world.machines[stays].core).off
 
 
 @pytest.mark.parametrize("mode", TIE_BREAKERS)
@@ -98,7 +99,7 @@ class SecondStartsAlone(Swarm):
 
 def test_the_settings_of_the_absent_node_count_too():
     pair = Pair(Mode.PING, kind=SecondStartsAlone)
-    assert not answers.standing(pair.world.machines[1].core).would_wait
+    assert not queries.standing(pair.world.machines[1].core).would_wait
     pair.fence()
     assert not pair.survives_silence()
 
@@ -176,10 +177,10 @@ def test_a_goodbye_needs_no_answer_of_a_witness_even_without_wait_for_all(mode):
 def test_the_forecasts_agree_with_the_nodes(mode, waits):
     pair = Pair(mode, waits=waits)
     core, alone = pair.world.machines[1].core, frozenset({1})
-    before = replace(answers.standing(core), silent=alone)
+    before = replace(queries.standing(core), silent=alone)
     pair.world.leave(2)
     pair.settle()
-    after = forecast.read_standing(forecast.standing_document(replace(answers.standing(core), silent=alone)))
+    after = forecast.read_standing(forecast.standing_document(replace(queries.standing(core), silent=alone)))
 
     assert pair.survives_silence() == waits
     assert forecast.keeps_quorum(before, alone).quorate == waits

@@ -13,7 +13,8 @@ from agents.types import Operation as AgentOperation
 from crm.api.server import Call
 from crm.cib.operations import Kind, Operation
 from crm.daemon.methods.cluster import ClusterMethods
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
+from crm.health.status.read import read
 from crm.simulator.cluster.agents import SimulatedRunner, Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import ROOT
@@ -23,7 +24,6 @@ from crm.simulator.cluster.crm import SimulatedPolicy
 from crm.simulator.cluster.editing import replacement
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.world import ClusterWorld
-from crm.verbs.status.read import read
 
 GRACE_MS = 20_000
 REMOTE = (

@@ -9,7 +9,7 @@ from calm_cluster import Story, fence_device, play, primitive, seed_for
 
 from agents.types import Operation as AgentCall
 from crm.cib.operations import Kind, Operation
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster import course, watch
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box

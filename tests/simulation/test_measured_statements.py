@@ -8,7 +8,7 @@ import calm_cluster
 import pytest
 from calm_cluster import fence_device, play, primitive
 
-from crm.commands import resources
+from crm.admin.commands import resources
 from crm.policy.agent_values import effects
 from crm.simulator.cluster import course, swarm, tie_breaker
 from crm.simulator.cluster.configuration import Configuration

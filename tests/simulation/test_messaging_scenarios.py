@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from messaging_world import TIMERS, World
 
-from messaging.answers import find_risks
 from messaging.config import QuorumConfig, TieBreakerConfig, TieBreakerType
-from messaging.network_state import LEAST_SETTLE_MS
+from messaging.daemon.queries import find_risks
+from messaging.quorum.network_state import LEAST_SETTLE_MS
 from messaging.types import View, ViewId
 
 AGREE_MS = 60
@@ -398,7 +398,7 @@ def test_a_half_closed_stream_is_redialed_before_any_node_is_missed(end: int, ot
 def test_a_member_that_takes_no_messages_is_left_out_before_it_comes_back(
     monkeypatch: pytest.MonkeyPatch, slow: int, other: int
 ) -> None:
-    monkeypatch.setattr("messaging.channel.MAX_UNACKED_BYTES", 5000)
+    monkeypatch.setattr("messaging.wire.channel.MAX_UNACKED_BYTES", 5000)
     world = cluster(3)
     world.run_for(TIMERS.deadtime_ms)
     views = len(world.machines[other].views)

@@ -11,8 +11,8 @@ from test_live_migration_meanwhile import prefer
 from agents.types import Operation as AgentCall
 from crm.cib.operations import Kind, Operation
 from crm.cib.states import State, state_of
-from crm.controller import status
-from crm.daemon.node import Node
+from crm.core.controller import status
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box, Job
 from crm.simulator.cluster.configuration import Configuration

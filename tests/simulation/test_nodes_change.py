@@ -8,12 +8,12 @@ import pytest
 from messaging_world import TIMERS, World, make_config
 
 from crm.simulator.machine import STATE_DIR
-from messaging import answers, electorate_requests
 from messaging.config import QuorumConfig
+from messaging.daemon import electorate_requests, queries
+from messaging.daemon.persist import STATE_FILE, newcomers_state
 from messaging.effects import Relisted, WishMade
-from messaging.node import Node
-from messaging.persist import STATE_FILE, newcomers_state
-from messaging.quorum import roll_document
+from messaging.membership.node import Node
+from messaging.quorum.votes import roll_document
 from messaging.types import View
 
 LIMIT_MS = 4 * TIMERS.deadtime_ms
@@ -219,7 +219,7 @@ def test_a_node_is_removed_and_expected_votes_follow(count: int) -> None:
     assert (roll.current.members, roll.current.expected, roll.current.retired) == (tuple(sorted(rest)), count - 1, ())
     for node_id in rest:
         node = core(world, node_id)
-        said = (answers.quorum(node), answers.peers(node, world.now), node.watched())
+        said = (queries.quorum(node), queries.peers(node, world.now), node.watched())
         assert f"n{count}" not in str(said), "the node is no longer mentioned"
     for node_id in rest:
         world.crash(node_id)

@@ -11,8 +11,8 @@ from test_live_migration_meanwhile import is_sending, monitored_machine, prefer
 from test_storage_in_a_split import cluster, happen
 
 from crm.api.server import Call
-from crm.controller import remote
-from crm.controller.messages import Changes
+from crm.core.controller import remote
+from crm.core.controller.messages import Changes
 from crm.daemon.methods.resources import ResourceMethods
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.clients import ROOT

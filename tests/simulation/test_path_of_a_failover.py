@@ -18,8 +18,8 @@ from crm.simulator.cluster.crm import SimulatedPolicy
 PAGE = Path(__file__).resolve().parents[2] / "docs/internals/path-of-a-failover.md"
 NAMED = re.findall(r"`((?:messaging|crm|fencing|agents)\.[\w.]+)` \|$", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
 SIMULATED = {
-    SimulatedPolicy.ask: "crm.daemon.policy_client.PolicyClient.ask",
-    SimulatedRunner.run: "agents.runner.Runner.run",
+    SimulatedPolicy.ask: "crm.daemon.scheduler.client.PolicyClient.ask",
+    SimulatedRunner.run: "agents.runner.core.Runner.run",
 }
 """Methods of the simulator that replace methods on the page."""
 SEEDS = range(1, 30)
@@ -83,7 +83,7 @@ def test_a_function_on_the_path_exists(name: str) -> None:
 def test_a_failover_calls_the_functions_in_the_order_of_the_page(monkeypatch: pytest.MonkeyPatch) -> None:
     for seed in SEEDS:
         calls = calls_of_a_failover(seed, monkeypatch)
-        if "crm.controller.dc.Coordinator.on_fenced" in calls:
+        if "crm.core.controller.dc.Coordinator.on_fenced" in calls:
             break
     else:
         pytest.fail("no seed has a failover with fencing")

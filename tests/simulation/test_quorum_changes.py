@@ -7,10 +7,10 @@ from __future__ import annotations
 import pytest
 from messaging_world import TIMERS, World
 
-from messaging import electorate_requests
 from messaging.config import QuorumConfig
+from messaging.daemon import electorate_requests
 from messaging.effects import WaitingEnded, WishMade
-from messaging.quorum import Roll
+from messaging.quorum.votes import Roll
 from messaging.types import View
 
 WINDOW_MS = 2000

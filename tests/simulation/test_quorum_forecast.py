@@ -19,10 +19,10 @@ from messaging_world import TIMERS, World
 
 from crm.simulator.swarm import Mode, Swarm
 from crm.simulator.world import World as DiskWorld
-from messaging import answers
 from messaging.config import QuorumConfig, TieBreakerConfig, TieBreakerType
-from messaging.forecast import Side, forecast
-from messaging.quorum import configured
+from messaging.daemon import queries
+from messaging.quorum.forecast import Side, forecast
+from messaging.quorum.votes import configured
 from messaging.tiebreak.qdisk_blocks import Claim
 
 WINDOW_MS = 1500
@@ -75,7 +75,7 @@ def cluster(mode: str, count: int) -> World:
 def ask(world: World, sides: list[set[int]], seeing: set[int]) -> tuple[Side, ...]:
     core = world.machines[1].core
     assert core is not None
-    return forecast(answers.standing(core), [frozenset(side) for side in sides], frozenset(seeing))
+    return forecast(queries.standing(core), [frozenset(side) for side in sides], frozenset(seeing))
 
 
 def compare(world: World, foretold: tuple[Side, ...], what: str) -> None:
@@ -293,7 +293,7 @@ def test_what_if_agrees_with_what_a_cluster_with_a_quorum_disk_then_does(count: 
         core = world.machines[1].core
         assert core is not None
         holder = master(world)
-        foretold = forecast(replace(answers.standing(core), holder=holder), [frozenset(side) for side in sides])
+        foretold = forecast(replace(queries.standing(core), holder=holder), [frozenset(side) for side in sides])
         home = {node_id: number for number, side in enumerate(sides) for node_id in side}
         world.network.cut = {(a, b) for a in home for b in home if home[a] != home[b]}
         for node_id in dead:

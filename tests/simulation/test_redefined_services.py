@@ -10,9 +10,9 @@ from lxml import etree
 from test_live_migration_meanwhile import prefer
 from test_migration_phases import cluster, lose, slow_down
 
+from crm.admin.commands import costs
 from crm.cib.operations import Kind, Operation
-from crm.commands import costs
-from crm.commands.review import Review
+from crm.forecast.review.command import Review
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.course import Course

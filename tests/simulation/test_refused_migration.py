@@ -8,8 +8,8 @@ from test_changed_by_hand import MONITOR, cluster, passes, places
 from test_live_migration_meanwhile import prefer
 from test_migration_phases import standby
 
-from crm.controller.messages import Changes
-from crm.controller.status import ForgetResource
+from crm.core.controller.messages import Changes
+from crm.core.controller.status import ForgetResource
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course

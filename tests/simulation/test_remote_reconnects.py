@@ -8,7 +8,7 @@ from calm_cluster import fence_device, play, primitive, seed_for
 from crm.api.server import Call
 from crm.cib.operations import Kind, Operation
 from crm.daemon.methods.fencing import FencingMethods
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course

@@ -13,15 +13,15 @@ from calm_cluster import fence_device, play, set_meta, set_role
 from lxml import etree
 
 from agents.types import OcfCode, OperationResult
+from crm.admin.editing.configuration import Configuration as Edit
+from crm.admin.editing.configuration import Mode
+from crm.admin.editing.grammar.statements import parse
 from crm.cib import xml
-from crm.editing.configuration import Configuration as Edit
-from crm.editing.configuration import Mode
-from crm.editing.grammar.statements import parse
-from crm.protect import needs
-from crm.protect.wish import NeedsWish
 from crm.simulator.cluster.agents import CHANGING, SimulatedRunner
 from crm.simulator.cluster.box import PROMOTED
 from crm.simulator.cluster.configuration import Configuration
+from crm.workflows.protect import needs
+from crm.workflows.protect.request import NeedsRequest
 
 EMPTY = "<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
 SITE = """node 1: n1
@@ -36,7 +36,7 @@ colocation c inf: address dbs:Promoted
 order o Mandatory: dbs:promote address:start
 """
 BOTH = ("db", "address")  # The simulated agent is no known database, so its address is a service of its own.
-NEEDS, RESTART, BESIDE = NeedsWish(BOTH), NeedsWish(restart_with=BOTH), NeedsWish(BOTH, beside=("db",))
+NEEDS, RESTART, BESIDE = NeedsRequest(BOTH), NeedsRequest(restart_with=BOTH), NeedsRequest(BOTH, beside=("db",))
 
 
 class Site:

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 from messaging_world import make_config
 
-from messaging import settings_change
 from messaging.config import Endpoint, MessagingConfig, NodeConfig, TieBreakerConfig, TieBreakerType, WatchdogConfig
+from messaging.daemon import settings_change
 
 
 def elsewhere(config: MessagingConfig) -> MessagingConfig:

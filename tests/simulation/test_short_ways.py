@@ -9,7 +9,7 @@ import pytest
 from crm.simulator import world
 from crm.simulator.course import run
 from messaging.effects import DatagramReceived, Durable, Effect, Event
-from messaging.node import Node
+from messaging.membership.node import Node
 from messaging.tiebreak import Surroundings
 
 

@@ -15,7 +15,7 @@ from crm.simulator.__main__ import main, parse, seeds
 from crm.simulator.course import Course, run
 from crm.simulator.swarm import draw
 from crm.simulator.world import DARK_GLANCE_MS, GLANCE_MS, World
-from messaging import witness_probe
+from messaging.links import witness_probe
 
 
 @pytest.mark.parametrize("block", [pytest.param(0, marks=pytest.mark.basic), *range(1, 12)])

@@ -6,8 +6,8 @@ import pytest
 
 from crm.simulator import mutants
 from crm.simulator.course import run
-from messaging import quorum
-from messaging.membership import Membership
+from messaging.membership.views import Membership
+from messaging.quorum import votes
 
 FOUND = {
     "dead-vote": (1, "quorum by 1 of 3 votes"),
@@ -70,8 +70,8 @@ def test_a_rule_broken_on_purpose_is_found_by_its_seed(name: str) -> None:
 
 
 def test_a_mutant_leaves_nothing_behind() -> None:
-    before = (quorum.judge, dict(vars(Membership)))
+    before = (votes.judge, dict(vars(Membership)))
     for name in mutants.MUTANTS:
         with mutants.installed(name):
             pass
-    assert (quorum.judge, dict(vars(Membership))) == before
+    assert (votes.judge, dict(vars(Membership))) == before

@@ -9,14 +9,14 @@ from test_guest_in_maintenance import cluster_with
 from test_live_migration_meanwhile import prefer
 
 from agents.types import OcfCode, Operation, OperationResult
-from crm.daemon import clock
-from crm.daemon.remotes import Remotes
+from crm.daemon.base import clock
+from crm.daemon.executor.remotes import Remotes
+from crm.health.status import spare_checks
 from crm.policy import spares
 from crm.policy.state import unpack
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
-from crm.verbs.status import spare_checks
 
 ROUND_MS = 11_000
 

@@ -9,8 +9,8 @@ import pytest
 from calm_cluster import fence_device, play, primitive
 from test_guest_in_maintenance import CARRIERS, MONITOR
 
-from crm.commands import nodes, resources
-from crm.commands.command import Command
+from crm.admin.commands import nodes, resources
+from crm.admin.commands.command import Command
 from crm.simulator.cluster import course, mutants
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.statements import faults, health, plans, sequence

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 
-from agents.ledger import Orphan
+from agents.runner.running import Orphan
 from crm.simulator.cluster import agents, course
 from crm.simulator.cluster.configuration import Configuration
 

@@ -6,7 +6,7 @@ import pytest
 from calm_cluster import play, primitive, seed_for
 
 from crm.cib.operations import Kind, Operation
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 

@@ -9,18 +9,19 @@ from calm_cluster import play, primitive
 from test_dead_server import SOON_MS, cluster, places
 
 from agents.types import OcfCode
+from crm.admin.verbs import agents
+from crm.admin.verbs.fence import fencing
+from crm.admin.verbs.target import read
+from crm.core.fencing.fence_methods import NodeReview
 from crm.daemon.methods import register
-from crm.rehearsal.question import of_cluster
-from crm.rehearsal.run import Rehearser
+from crm.forecast.rehearsal.inputs import of_cluster
+from crm.forecast.rehearsal.run import Rehearser
 from crm.simulator.cluster.agents import describe
 from crm.simulator.cluster.box import Box, Job
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.power import Power
 from crm.simulator.cluster.statements.terminal import Terminal, virtual_time
-from crm.verbs import agents, fencing
-from crm.verbs.target import read
-from fencing.cluster.ways import NodeReview
 
 
 @pytest.fixture

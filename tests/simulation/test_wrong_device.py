@@ -10,17 +10,17 @@ import pytest
 from calm_cluster import play
 from test_dead_server import cluster, places
 
+from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from agents.types import OcfCode
-from crm.api.errors import UNKNOWN_METHOD, ApiError
 from crm.daemon.fencing.power_questions import TELL
-from crm.daemon.node import Node
-from crm.daemon.overview import overview
+from crm.daemon.node.assembly import Node
+from crm.daemon.node.overview import overview
+from crm.health.status.fence_notices import wrong_devices
+from crm.health.status.model import as_notices
 from crm.simulator.cluster import course
 from crm.simulator.cluster.box import Box, Job
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.power import Power
-from crm.verbs.status.fence_notices import wrong_devices
-from crm.verbs.status.model import as_notices
 from fencing.power_reports import LONGEST_MS, SHORTEST_MS, TURN_MS, PowerReports, Said
 
 ROUND_MS = LONGEST_MS + SHORTEST_MS

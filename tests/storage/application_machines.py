@@ -1,4 +1,4 @@
-"""Gives the driver of `tests/integration/applications` two machines with their own kernels, for `--data`."""
+"""Gives the driver of `tests/integration/support/applications` two machines with their own kernels, for `--data`."""
 
 from __future__ import annotations
 

@@ -78,7 +78,7 @@ def grow(rig: Rig, client: Client) -> None:
     assert "n1: it can add" in rig.attempt("n1", "crm --force data grow rows 900M").stderr
     # DRBD has to find its metadata on a disk that has grown before a power cut.
     order = """{"order": "{\\"name\\": \\"rows\\", \\"size_bytes\\": 125829120}"}"""
-    rig.run("n1", "/usr/lib/vigil/bin/python3 -m agents.volumes enlarge", order)
+    rig.run("n1", "/usr/lib/vigil/bin/python3 -m agents.storage.drbd enlarge", order)
     cut_power(rig, "n1")
     bring_back(rig, "n1")
     await_copy(rig, "n1")

@@ -31,7 +31,7 @@ for write in recording.record(Store(timeout_s=None), sys.argv[2], threading.Even
     print(json.dumps(write), flush=True)
 """
 READ_SECRET = """
-from crm.daemon.secret_parameters import file_of, read_value
+from crm.daemon.executor.secret_parameters import file_of, read_value
 print(read_value(file_of("power", "password"), "password"))
 """
 PYTHON = "/usr/lib/vigil/bin/python3"

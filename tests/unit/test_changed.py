@@ -27,13 +27,13 @@ def test_each_folder_has_a_row_and_each_row_a_folder_and_real_suites():
     ("files", "expected"),
     [
         ([], ""),
-        (["agents/mariadb/keeper.py"], "databases sites units"),
-        (["agents/replicated/rules.py", "crm/console/static/gone.css"], "console databases folders sites units"),
+        (["agents/databases/mariadb/keeper.py"], "databases sites units"),
+        (["agents/keeper/rules.py", "crm/console/static/gone.css"], "console databases folders sites units"),
         (["docs/internals/new.md", "LICENSE"], "units"),
         (["pyproject.toml"], "packages units debian-13 dist"),
-        (["tests/integration/test_mariadb_agent.py"], "databases"),
-        (["tests/integration/bare_mariadb.py"], "databases"),
-        (["tests/integration/beside_keepalived/room.py"], "recipes"),
+        (["tests/integration/databases/test_mariadb_agent.py"], "databases"),
+        (["tests/integration/support/bare_mariadb.py"], "databases"),
+        (["tests/integration/support/beside_keepalived/room.py"], "recipes"),
         (["tests/scenarios/differences.toml"], "simulations"),
         (["tests/storage/conftest.py"], "storage"),
     ],
@@ -45,17 +45,17 @@ def test_a_change_concerns_the_suites_of_its_folders(files, expected):
 @pytest.mark.parametrize(
     ("file", "guard"),
     [
-        ("agents/folders/__init__.py", "integration/test_data_faults.py"),
-        ("agents/postgresql/__init__.py", "integration/test_silent_faults.py"),
-        ("agents/director/__init__.py", "integration/test_silent_faults.py"),
-        ("agents/keeper.sh", "integration/test_mariadb_agent.py"),
-        ("agents/dlm.py", "storage/test_gfs2.py"),
+        ("agents/storage/mirror/__init__.py", "integration/sites/test_data_faults.py"),
+        ("agents/databases/postgresql/__init__.py", "integration/sites/test_silent_faults.py"),
+        ("agents/network/director/__init__.py", "integration/sites/test_silent_faults.py"),
+        ("agents/common/shell/keeper.sh", "integration/databases/test_mariadb_agent.py"),
+        ("agents/common/linux/dlm.py", "storage/test_gfs2.py"),
         ("crm/policy/replicas/drbd_bans.py", "storage/test_drbd.py"),
         ("messaging/tiebreak/qdisk.py", "storage/test_fencing_by_storage.py"),
-        ("crm/wizards/builtin.py", "properties/test_shipped_goals.py"),
-        ("docs/guide/installation.md", "integration/test_packages.py"),
+        ("crm/workflows/wizards/builtin.py", "properties/test_shipped_goals.py"),
+        ("docs/guide/installation.md", "integration/packages/test_packages.py"),
         ("docs/recipes/drbd.md", "storage/test_nfs.py"),
-        ("docs/recipes/containers.md", "integration/test_hosting.py"),
+        ("docs/recipes/containers.md", "integration/hosting/test_hosting.py"),
         ("tests/releases/a04808e.json", "unit/test_public_modules.py"),
     ],
 )
@@ -77,8 +77,8 @@ def test_a_helper_concerns_the_tests_that_use_it_through_another_one(tmp_path):
     for name, text in {
         "integration/low.py": "",
         "integration/high.py": "from low import thing",
-        "integration/test_console.py": "import high",
-        "integration/test_hosting.py": "import lower",
+        "integration/console/test_console.py": "import high",
+        "integration/hosting/test_hosting.py": "import lower",
     }.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)

@@ -12,33 +12,66 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 OLDER_MEMBERS = {
-    "agents/conditions/obstacle.py of",
-    "agents/replicated/cluster.py _details_of_older_daemon",
-    "crm/cib/wire.py _hangs_at_older_member",
-    "crm/verbs/status/waiting.py _shortfall_of_older_member",
+    "agents/checks/problem.py of",
+    "agents/keeper/cluster.py _details_of_older_daemon",
+    "crm/cib/replication/wire.py _hangs_at_older_member",
+    "crm/health/status/waiting.py _shortfall_of_older_member",
 }
 """Fallbacks for a member that sends only the sentence."""
-STORED = {"crm/events/words.py _devices_of_older_event"}
+STORED = {"crm/core/events/words.py _devices_of_older_event"}
 """Fallbacks for a stored record that has only the sentence."""
 OTHER_PROGRAMS = (
-    *("agents/agent_output.py", "agents/command.py", "agents/dlm.py", "agents/guests/programs.py", "agents/hints.py"),
-    *("agents/linux_ha.py", "agents/ports.py", "agents/postgresql/server.py", "agents/replicated/complaints.py"),
-    *("agents/runner.py", "agents/unit_journal.py", "crm/config/syntax.py", "crm/daemon/containers.py"),
-    *("crm/keepalived/dump.py", "crm/policy/replicas/drbd_states.py", "crm/verbs/status/missing_address.py"),
-    *("agents/guests/definition.py remove", "agents/workbench/bench.py run", "fencing/core.py _has_found_off"),
-    *("agents/application/discovery.py _cron_jobs", "agents/conditions/trial.py _is_excused"),
+    *(
+        "agents/runner/diagnosis/agent_output.py",
+        "agents/runner/command.py",
+        "agents/common/linux/dlm.py",
+        "agents/services/guests/programs.py",
+        "agents/runner/diagnosis/hints.py",
+    ),
+    *(
+        "agents/runner/standards/linux_ha.py",
+        "agents/runner/diagnosis/ports.py",
+        "agents/databases/postgresql/server.py",
+        "agents/common/process/tool_errors.py",
+    ),
+    *(
+        "agents/runner/core.py",
+        "agents/runner/systemd/journal.py",
+        "crm/config/syntax.py",
+        "crm/daemon/executor/containers.py",
+    ),
+    *(
+        "crm/workflows/migration/keepalived/dump.py",
+        "crm/policy/replicas/drbd_states.py",
+        "crm/health/status/missing_address.py",
+    ),
+    *(
+        "agents/services/guests/definition.py remove",
+        "crm/shell/agent_tester/sandbox.py run",
+        "fencing/core.py _has_found_off",
+    ),
+    *("agents/services/units/discovery.py _cron_jobs", "agents/checks/config_test.py _is_excused"),
 )
 """Files that read what other programs say. An exit reason is all that OCF lets any agent tell."""
 NO_MESSAGES = (
-    *("agents/postgresql/settings.py", "crm/shell/cluster/service.py register", "crm/console/advice.py offer_of"),
-    *("crm/tools/resources/", "crm/tools/simulate_xml.py add_executed", "messaging/arbiter/", "crm/simulator/"),
-    "crm/verbs/status/routes.py _route",
+    *(
+        "agents/databases/postgresql/settings.py",
+        "crm/shell/cluster/service.py register",
+        "crm/console/advice.py offer_of",
+    ),
+    *(
+        "crm/shell/tools/resources/",
+        "crm/shell/tools/simulate_xml.py add_executed",
+        "messaging/arbiter/",
+        "crm/simulator/",
+    ),
+    "crm/health/status/routes.py _route",
 )
 """Marks in files and attributes, command lines, formats of Pacemaker, and the simulator, which judges our texts."""
 WHOLE_VALUES = re.compile(r"(flags|notes)$")
 MESSAGE = re.compile(r"(str\((error|failure|refusal|problem)\)|\.message|reason|\.cause)(\.lower\(\))?$")
 PHRASE = re.compile(r"[A-Za-z]{2,}(?:,? [A-Za-z]{2,})+")
-EXPLAINING = ("crm/policy/explain.py", "crm/policy/reasons/", "crm/verbs/status/resources.py")
+EXPLAINING = ("crm/policy/explain.py", "crm/policy/reasons/", "crm/health/status/resources.py")
 """These files handle only our own sentences, so a single word counts there."""
 WORD = re.compile(r"""\.(?:startswith|endswith|r?partition|split)\(f?"[^"{]*(?:[a-z]:? | [a-z])""")
 

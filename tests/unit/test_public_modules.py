@@ -15,8 +15,8 @@ ROOT = Path(__file__).resolve().parents[2]
 RECORDS = ROOT / "tests/releases"
 RELEASES = sorted(path.stem for path in RECORDS.glob("*.json"))
 FORMER_PATHS = {
-    "crm.shell.recipes": "Parameter Recipe every named parse",
-    "crm.policy.history.entries": "DONE OPERATIONS PENDING HistoryEntry active_window compare expected_rc is_admitted "
+    "crm.workflows.wizards.recipes": "Parameter Recipe every named parse",
+    "crm.cib.history": "DONE OPERATIONS PENDING HistoryEntry active_window compare expected_rc is_admitted "
     "is_plain_probe pending_entries read_entry sorted_entries",
 }
 

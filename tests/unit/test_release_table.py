@@ -1,4 +1,4 @@
-"""`crm.releases` agrees with what each release has offered, and has a row for all that is new in this one."""
+"""`crm.config.releases` agrees with what each release has offered, and has a row for all that is new in this one."""
 
 import subprocess
 import sys
@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from crm import releases
+from agents.common.version import VERSION
+from crm.config import releases
 from crm.shell.commands import database
-from crm.version import VERSION
 
 ROOT = Path(__file__).resolve().parents[2]
 RECORDS = ROOT / "tests/releases/features"
@@ -35,7 +35,7 @@ def test_the_table_says_what_a_release_lacks(offered, record):
         return since is not None and (record == "first" or releases.is_older(record.replace("untold", ""), since))
 
     lacking = offered - features((RECORDS / f"{record}.txt").read_text(encoding="utf-8"))
-    assert set(filter(lacks, offered)) == lacking, f"add what is new to crm/releases.py, below {VERSION}"
+    assert set(filter(lacks, offered)) == lacking, f"add what is new to crm/config/releases.py, below {VERSION}"
 
 
 def test_each_earlier_release_has_a_record():

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from crm.cib import wire
-from crm.events import words
-from messaging import messages
-from messaging.quorum import Ballots, Rules, judge
+from crm.cib.replication import wire
+from crm.core.events import words
+from messaging.quorum.votes import Ballots, Rules, judge
 from messaging.types import Member, Shortfall, ViewId
+from messaging.wire import messages
 
 
 @pytest.mark.parametrize(

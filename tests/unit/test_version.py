@@ -5,7 +5,7 @@ from __future__ import annotations
 import tomllib
 from pathlib import Path
 
-from crm.version import VERSION
+from agents.common.version import VERSION
 
 
 def test_the_daemon_and_the_package_have_the_same_version() -> None:

@@ -6,8 +6,12 @@ from typing import Final
 
 from lxml import etree
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing import elements
+from crm.admin.editing.configuration import Configuration
+from crm.admin.editing.grammar.ids import Ids
+from crm.admin.editing.grammar.options import DEFAULTS
 from crm.cib import nvpairs, xml
 from crm.cib.connections import remote_nodes
 from crm.cib.options import CLUSTER_PROPERTIES, OPERATION_META, RESOURCE_META
@@ -16,11 +20,7 @@ from crm.cib.values import COUNT
 from crm.console.forms import pairs
 from crm.console.forms.model import Changes, Control, Field, Form, Row, Section, Source, below, element_of, several
 from crm.console.forms.pairs import META, PARAMETERS, PROPERTIES, UTILIZATION, Values
-from crm.editing import elements
-from crm.editing.configuration import Configuration
-from crm.editing.grammar.ids import Ids
-from crm.editing.grammar.options import DEFAULTS
-from crm.editing.review.values import value_of
+from crm.forecast.review.values import value_of
 
 MAX_LEVEL: Final = 9
 _OF_OPERATIONS: Final = Values("op", nvpairs.META)

@@ -9,6 +9,14 @@ from typing import Final
 
 from lxml import etree
 
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar.constraints import CONSTRAINT_TAGS
+from crm.admin.editing.grammar.ids import Ids
+from crm.admin.editing.grammar.resources import RESOURCE_TAGS
+from crm.admin.editing.grammar.statements import Parsed
+from crm.admin.verbs.constraints import sentences
+from crm.admin.verbs.constraints.sentences import ACTIONS
+from crm.admin.verbs.lifecycle import is_promotable
 from crm.cib import nvpairs, xml
 from crm.cib.options import Option
 from crm.cib.values import BOOLEAN, SCORE, TEXT, one_of
@@ -27,14 +35,6 @@ from crm.console.forms.model import (
     new_name,
     set_attributes,
 )
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar.constraints import CONSTRAINT_TAGS
-from crm.editing.grammar.ids import Ids
-from crm.editing.grammar.resources import RESOURCE_TAGS
-from crm.editing.grammar.statements import Parsed
-from crm.verbs import constraint_sentences
-from crm.verbs.constraint_sentences import ACTIONS
-from crm.verbs.lifecycle import is_promotable
 
 _WISHES: Final = {"100": "prefers to run", "-100": "prefers not to run", "-INFINITY": "never runs"}
 _STRICTNESS: Final = {"": "always", "Optional": "if both are about to", "Serialize": "or after, but never at once"}
@@ -200,7 +200,7 @@ def new(name: str, source: Source) -> Form:
         element = deepcopy(blank)
         _write(kind, element, changes)
         if "id" not in changes:
-            wanted = "-".join((keyword, *constraint_sentences.resources(element)[:MAX_IN_NAME]))
+            wanted = "-".join((keyword, *sentences.resources(element)[:MAX_IN_NAME]))
             element.set("id", nvpairs.free_id(configuration.root, wanted))
         configuration.apply([Parsed(keyword, element, (), "constraints", 1)], Mode.CREATE)
 
@@ -211,7 +211,7 @@ def new(name: str, source: Source) -> Form:
 def edit(source: Source) -> Form:
     """Return the form for an existing constraint."""
     element = element_of(source.cib, source.subject, *CONSTRAINT_TAGS)
-    title, text = f"Change {source.subject}", f"Now: {constraint_sentences.describe(element)}."
+    title, text = f"Change {source.subject}", f"Now: {sentences.describe(element)}."
     if element.xpath("rule[2] | rule[@id-ref]"):
         note = Section("", (), help="It has several rules, or a shared one. Change them in the configuration's text.")
         return Form(title, text, (note,), lambda configuration, changes: None, deletes=source.subject)

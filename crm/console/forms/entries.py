@@ -13,23 +13,23 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from agents.secrecy import HIDDEN
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.secrecy import HIDDEN
+from crm.admin.editing.configuration import Configuration
+from crm.admin.editing.edited_text import Conflict, EditConflictError, secret_fingerprint
+from crm.admin.editing.grammar.secrets import restore
+from crm.admin.verbs.secrecy import Secrets
 from crm.cib import ownership, xml
 from crm.cib.settling import settle_edit
 from crm.console.forms import cluster, constraints, guests, protecting, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
-from crm.editing.configuration import Configuration
-from crm.editing.edited_text import Conflict, EditConflictError, secret_fingerprint
-from crm.editing.grammar.secrets import restore
-from crm.verbs.secrecy import Secrets
-from crm.work.plan import Work
+from crm.workflows.driver.plan import Work
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import shlex
 
-from agents.guests.facts import CONTAINER, MACHINE
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from agents.services.guests.facts import CONTAINER, MACHINE
+from crm.admin.editing.configuration import Configuration
 from crm.console.forms import needs, volumes
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, several
-from crm.editing.configuration import Configuration
-from crm.protect.data import taking
-from crm.protect.guests.wish import GuestWish
-from crm.work.plan import Work
+from crm.workflows.driver.plan import Work
+from crm.workflows.protect.data import adopt
+from crm.workflows.protect.guests.request import GuestRequest
 
 
 def machine(source: Source) -> Form:
@@ -45,10 +45,10 @@ def _form(source: Source, agent: str, title: str, fields: tuple[Field, ...]) -> 
         options = ((each, word) for each in ("publish", "volume", "env") for word in shlex.split(changes.get(each, "")))
         try:
             checks = (check,) if (check := changes.get("check", "").strip()) else None
-            wish = GuestWish(
+            wish = GuestRequest(
                 agent, name, tuple(nodes.split()), None, ip, image, tuple(options), needs.wish(changes), checks
             )
-            return taking.plan(source.target, configuration, wish, volumes.wish(changes))
+            return adopt.plan(source.target, configuration, wish, volumes.wish(changes))
         except ApiError as error:
             raise ValueError(error.message) from None
 

@@ -12,17 +12,17 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.cib import xml
 from crm.cib.values import ID, TEXT, Type
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.editing.configuration import Configuration
-    from crm.verbs.target import Target
-    from crm.work.plan import Work
+    from crm.admin.editing.configuration import Configuration
+    from crm.admin.verbs.target import Target
+    from crm.workflows.driver.plan import Work
 
 Changes = Mapping[str, str]
 """New values by the names of their fields."""

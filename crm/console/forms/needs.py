@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from crm.console.forms.model import Changes, Control, Field, Source, several
-from crm.protect.needs import offered
-from crm.protect.wish import NeedsWish
+from crm.workflows.protect.needs import offered
+from crm.workflows.protect.request import NeedsRequest
 
 _FIELDS: Final = (
     ("needs", "Needs", "It starts after these, and runs on during their failover"),
@@ -22,5 +22,5 @@ def fields(source: Source) -> tuple[Field, ...]:
     return tuple(several(name, label, [], names, Control.SET, text) for name, label, text in _FIELDS if names)
 
 
-def wish(changes: Changes) -> NeedsWish:
-    return NeedsWish(*(tuple(changes.get(name, "").split()) for name, _, _ in _FIELDS))
+def wish(changes: Changes) -> NeedsRequest:
+    return NeedsRequest(*(tuple(changes.get(name, "").split()) for name, _, _ in _FIELDS))

@@ -8,13 +8,13 @@ from typing import Final
 
 from lxml import etree
 
-from agents.durations import milliseconds
-from agents.metadata import AgentMetadata
+from agents.common.durations import milliseconds
+from agents.runner.metadata import AgentMetadata
+from crm.admin.editing import elements
 from crm.cib import nvpairs
 from crm.cib.options import OPERATION_META
 from crm.cib.values import INTERVAL
 from crm.console.forms.model import Changes, Field, FieldError, Row, Section, choice, rows, set_attributes
-from crm.editing import elements
 
 MONITOR: Final = "monitor"
 PROMOTED_MONITOR: Final = "monitor-Promoted"

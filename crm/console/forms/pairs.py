@@ -11,8 +11,8 @@ from typing import Final
 
 from lxml import etree
 
-from agents import secrecy
-from agents.metadata import SUPPLIED, AgentMetadata
+from agents.common import secrecy
+from agents.runner.metadata import SUPPLIED, AgentMetadata
 from crm.cib import nvpairs
 from crm.cib.options import WITHOUT_EFFECT, Option, spellings
 from crm.cib.values import BOOLEAN, TEXT, Type

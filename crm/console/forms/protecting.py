@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing.configuration import Configuration
 from crm.console.forms import needs, volumes
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
-from crm.editing.configuration import Configuration
-from crm.protect import proposal
-from crm.protect.data import giving
-from crm.protect.folders.wish import FolderWish
-from crm.protect.guests.resources import guests
-from crm.protect.service import services
-from crm.protect.wish import Wish
-from crm.work.plan import Work
+from crm.workflows.driver.plan import Work
+from crm.workflows.protect import proposal
+from crm.workflows.protect.data import release
+from crm.workflows.protect.folders.request import FolderRequest
+from crm.workflows.protect.guests.resources import guests
+from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.protect.service import services
 
 
 def protect(source: Source) -> Form:
@@ -27,9 +27,9 @@ def protect(source: Source) -> Form:
         command = changes.get("reload-with", "").strip() or None
         data = volumes.wish(changes)
         node = "" if data.folders and not added else changes.get("source", "").strip()
-        files = FolderWish.of(added, removed, exclude, triggers, command, node)
+        files = FolderRequest.of(added, removed, exclude, triggers, command, node)
         try:
-            wish = Wish.of(
+            wish = ProtectRequest.of(
                 units.replace(",", " ").split(),
                 ip,
                 [check] if check else None,
@@ -94,7 +94,7 @@ def protect(source: Source) -> Form:
 def unprotect(source: Source) -> Form:
     def write(configuration: Configuration, changes: Changes) -> Work:
         try:
-            return giving.plan(source.target, configuration, changes["resource"])
+            return release.plan(source.target, configuration, changes["resource"])
         except ApiError as error:
             raise ValueError(error.message) from None
 

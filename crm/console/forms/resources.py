@@ -10,8 +10,12 @@ from typing import Final
 
 from lxml import etree
 
-from agents.metadata import AgentMetadata
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from agents.runner.metadata import AgentMetadata
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar.resources import RESOURCE_TAGS
+from crm.admin.editing.grammar.statements import Parsed
+from crm.admin.verbs import agents
 from crm.cib import nvpairs, xml
 from crm.cib.options import CLONE_META, FENCING, GROUP_META, RESOURCE_META
 from crm.cib.values import COUNT
@@ -33,11 +37,7 @@ from crm.console.forms.model import (
     several,
 )
 from crm.console.forms.pairs import META, PARAMETERS, UTILIZATION
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar.resources import RESOURCE_TAGS
-from crm.editing.grammar.statements import Parsed
-from crm.editing.review.values import value_of
-from crm.verbs import agents
+from crm.forecast.review.values import value_of
 
 TAGS: Final = (*RESOURCE_TAGS, "template")
 _COMMON_PARAMETERS: Final = (

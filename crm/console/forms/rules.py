@@ -9,10 +9,10 @@ from typing import Final
 
 from lxml import etree
 
+from crm.admin.verbs.constraints.sentences import COMPARED, WEEKDAYS
 from crm.cib.dates import parse_date
 from crm.cib.values import RANGE, Type
 from crm.console.forms.model import Changes, Field, FieldError, Row, Section, choice, rows, set_attributes
-from crm.verbs.constraint_sentences import COMPARED, WEEKDAYS
 
 FREE_ROWS: Final = 3
 _DATE: Final = Type("a date such as 2030-12-24 or 2030-12-24 18:00", lambda text: parse_date(text) is not None)

@@ -6,7 +6,7 @@ import shlex
 from typing import Final
 
 from crm.console.forms.model import Changes, Field
-from crm.protect.data.wish import DataWish
+from crm.workflows.protect.data.request import DataRequest
 
 FOLDERS: Final = Field(
     "data",
@@ -20,9 +20,9 @@ ROOM: Final = (
 )
 
 
-def wish(changes: Changes) -> DataWish:
+def wish(changes: Changes) -> DataRequest:
     folders, devices = (words(changes.get(each, "")) for each in ("data", "data-device"))
-    return DataWish.of(folders, changes.get("data-size", "").strip(), devices, changes.get("source", "").strip())
+    return DataRequest.of(folders, changes.get("data-size", "").strip(), devices, changes.get("source", "").strip())
 
 
 def words(text: str) -> list[str]:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from lxml.etree import _Element
 
-from agents import secrecy
-from crm.api.errors import ApiError
+from agents.common import secrecy
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.editing.grammar.resources import RESOURCE_TAGS
+from crm.admin.editing.grammar.statements import parse
 from crm.cib import xml
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Section, Source, below, choice, several
-from crm.editing.configuration import Configuration, Mode
-from crm.editing.grammar.resources import RESOURCE_TAGS
-from crm.editing.grammar.statements import parse
-from crm.wizards import plans, recipes
-from crm.work.plan import Work
+from crm.workflows.driver.plan import Work
+from crm.workflows.wizards import plans, recipes
 
 
 def form(source: Source) -> Form:

@@ -1,5 +1,5 @@
 """The pages of the console, one module for each.
 
-A page collects the values for its template. Answers about the cluster come from `crm.verbs`, `crm.rehearsal` and
+A page collects the values for its template. Answers about the cluster come from `crm.admin.verbs`, `crm.forecast.rehearsal` and
 `crm.policy`.
 """

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from crm.commands.costs import Client, Stance, sentences
+from crm.admin.commands.costs import Client, Stance, sentences
 from crm.console.changes import Changes
 from crm.console.commands import Command
 from crm.console.pages import grid, lookup
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
-from crm.verbs.status.headline import Health, health, leaves, services
+from crm.health.status.headline import Health, health, leaves, services
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.jobs import Job
     from crm.console.live import Parts, Snapshot
-    from crm.editing.review.plan import Step
-    from crm.verbs.status.model import ClusterStatus, ResourceStatus
-    from crm.verbs.target import Target
+    from crm.forecast.review.plan import Step
+    from crm.health.status.model import ClusterStatus, ResourceStatus
 
 WORDS: Final = {
     "Fence": "is fenced",

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
+from crm.admin.verbs.overview.words import duration
+from crm.admin.verbs.target import read
 from crm.console.changes import Changes
-from crm.events.availability import Row, State
-from crm.verbs import availability
-from crm.verbs.overview.words import duration
-from crm.verbs.target import read
+from crm.health.availability import report
+from crm.health.availability.from_events import Row, State
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 DAYS: Final = {"1": "Last day", "7": "Last week", "30": "Last 30 days", "365": "Last year"}
 WIDTH: Final = 400
@@ -30,10 +30,10 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
     days = request.query["days"] if request.query.get("days") in DAYS else "30"
 
     def render(target: Target) -> Markup:
-        known = availability.of_cluster(target)
+        known = report.of_cluster(target)
         since_ms = max(known.begin_ms, known.end_ms - int(days) * 86_400_000)
         some = 0 < known.begin_ms < known.end_ms
-        rows = availability.report(known, (), since_ms, cib=read(target)).service_rows if some else ()
+        rows = report.report(known, (), since_ms, cib=read(target)).service_rows if some else ()
         ordered = sorted(rows, key=lambda row: (-row.period.begin_ms, row.percent or 0))
         return console.html.render(
             "availability.html",

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import quote
 
-from agents.known import CONTAINER, MACHINE
+from agents.common.known_agents import CONTAINER, MACHINE
+from crm.admin.verbs.tickets import Ticket
 from crm.console.pages.holds import all_in_maintenance
-from crm.verbs.status.headline import leaves
-from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus, State
-from crm.verbs.status.standby import AFTER_A_FAILURE
-from crm.verbs.tickets import Ticket
+from crm.health.status.headline import leaves
+from crm.health.status.model import ClusterStatus, NodeStatus, ResourceStatus, State
+from crm.health.status.standby import AFTER_A_FAILURE
 
 
 @dataclass(frozen=True, slots=True)

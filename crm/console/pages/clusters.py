@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from crm.verbs.status.headline import headline
+from crm.health.status.headline import headline
 
 if TYPE_CHECKING:
     from crm.console.web import Console, Visitor

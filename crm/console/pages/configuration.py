@@ -8,11 +8,17 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing.configuration import Configuration
+from crm.admin.editing.edited_text import seen_in
+from crm.admin.editing.grammar.words import quote
+from crm.admin.verbs.constraints import sentences
+from crm.admin.verbs.lifecycle import is_promotable
+from crm.admin.verbs.secrecy import Secrets
 from crm.cib import xml
-from crm.cib.certificates import PREFIX
 from crm.cib.ownership import OF_THE_DAEMONS
+from crm.cib.records.certificates import PREFIX
 from crm.cib.settings import Reader
 from crm.console.drafts import Draft, current
 from crm.console.forms import cluster, constraints, resources
@@ -20,22 +26,16 @@ from crm.console.forms.pairs import META, PARAMETERS, UTILIZATION
 from crm.console.hidden_secrets import Cover, opened, restored, sealed
 from crm.console.pages.parameters import changes
 from crm.console.rights import Rights
-from crm.console.unfinished import UNFINISHED
-from crm.editing.configuration import Configuration
-from crm.editing.edited_text import seen_in
-from crm.editing.grammar.words import quote
-from crm.editing.review.dependencies import GROUP, Dependencies
-from crm.verbs import constraint_sentences
-from crm.verbs.lifecycle import is_promotable
-from crm.verbs.secrecy import Secrets
+from crm.console.unsent_forms import UNFINISHED
+from crm.forecast.review.dependencies import GROUP, Dependencies
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from lxml.etree import _Element
 
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 MAX_DRAWN: Final = 150
 """Maximum number of arrows in the graph. Larger graphs are not readable."""
@@ -57,7 +57,7 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
                 Draft(whole=True, seen=seen_in(text, Configuration(whole).text())), cover, visitor.session
             ),
             "resources": list(_resources(cib)),
-            "constraints": [(each.get("id"), constraint_sentences.describe(each)) for each in rules],
+            "constraints": [(each.get("id"), sentences.describe(each)) for each in rules],
             "nodes": {x: PARAMETERS.of(nodes.get(x)) | UTILIZATION.of(nodes.get(x)) for x in cluster.node_names(cib)},
             "properties": _properties(cib),
             "defaults": META.of(xml.section(cib, "rsc_defaults")) | META.of(xml.section(cib, "op_defaults")),
@@ -94,7 +94,7 @@ def _graph(cib: _Element) -> Markup | None:
     arrows = sum(each.kind != GROUP for each in found.needs) + len(found.apart)
     if not 0 < arrows <= MAX_DRAWN:
         return None if arrows else Markup()
-    from crm.editing.review import drawing  # Its library for graphs takes 12 MiB.
+    from crm.forecast.review import drawing  # Its library for graphs takes 12 MiB.
 
     return Markup(drawing.svg(found, only_connected=True))
 

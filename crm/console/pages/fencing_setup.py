@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 
-from crm.commands.costs import Kind, sentences
+from crm.admin.commands.costs import Kind, sentences
 from crm.console.drafts import CLIENT
 from crm.console.forms.model import Control, Field
 from crm.console.hidden_secrets import opened_text, sealed_text
 from crm.console.web import redirect
-from crm.fence_setup import planning, survey, watchdogs, ways, work
-from crm.fence_setup.survey import Site
-from crm.fence_setup.ways import NotPossible, Request, Way
-from crm.work.plan import Report
+from crm.workflows.driver.plan import Report
+from crm.workflows.fencing import planning, survey, watchdogs, ways, work
+from crm.workflows.fencing.survey import Site
+from crm.workflows.fencing.ways import NotPossible, Request, Way
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 TITLE: Final = "Set up fencing"
 NODE: Final = "node."

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
-from crm.verbs import kept_files
-from crm.verbs.kept_files import Selection
-from crm.verbs.resources import state_of
+from crm.admin.verbs.replicas import kept_files
+from crm.admin.verbs.replicas.kept_files import Selection
+from crm.admin.verbs.resources import state_of
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 MAX_ROWS: Final = 200
 """Maximum number of files of each place. The page says so if there are more."""

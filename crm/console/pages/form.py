@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.console.drafts import Draft, Examined, current
 from crm.console.forms.entries import Entries, form_for
 from crm.console.forms.model import Control, Form, Row, fields_in

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
+from crm.health.status.headline import FENCING, Health, health, leaves
+from crm.health.status.model import ON_LOST_NODE, ClusterStatus, NodeStatus, ResourceStatus, State
+from crm.health.status.services import pieces, wholes
 from crm.policy.values import name_key
-from crm.verbs.status.headline import FENCING, Health, health, leaves
-from crm.verbs.status.model import ON_LOST_NODE, ClusterStatus, NodeStatus, ResourceStatus, State
-from crm.verbs.status.services import pieces, wholes
 
 MANY_NODES: Final = 8
 """Number of nodes above which columns are narrow. Their cells show a symbol without a word."""

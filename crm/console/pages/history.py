@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.console import log_book
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing import difference
+from crm.console import history_pages
 from crm.console.changes import Change, Changes, version
+from crm.console.event_groups import Story, tell
 from crm.console.rights import Rights
-from crm.console.stories import Story, tell
-from crm.editing import difference
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 SPANS: Final = {"1h": 3_600_000, "1d": 86_400_000, "7d": 7 * 86_400_000, "all": 0}
 MAX_RECORDS: Final = 5000
@@ -37,12 +37,14 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
 
     def render(target: Target) -> Markup:
         changes = Changes(target, visitor.name)
-        sheet = log_book.read(target, snapshot.status, before_ms, SPANS[span])
+        sheet = history_pages.read(target, snapshot.status, before_ms, SPANS[span])
         return console.html.render(
             "history.html",
             sheet=sheet,
             entries=[
-                log_book.worded(each, changes) for each in sheet.stories if not log_book.is_only_a_record(each, changes)
+                history_pages.worded(each, changes)
+                for each in sheet.stories
+                if not history_pages.is_only_a_record(each, changes)
             ],
             versions=[] if before_ms else list(islice(_of_people(changes), FIRST_VERSIONS)),
             first=not before_ms,
@@ -57,7 +59,8 @@ async def versions(console: Console, request: web.Request, visitor: Visitor) -> 
     """Show a page of the configurations that this node has on its disk."""
     before = _before(request)
     found = await console.daemon.verb(
-        visitor.session, lambda target: list(islice(_of_people(Changes(target, visitor.name), before), log_book.PAGE))
+        visitor.session,
+        lambda target: list(islice(_of_people(Changes(target, visitor.name), before), history_pages.PAGE)),
     )
     body = console.html.render("versions.html", versions=found, first=not before)
     return console.page(request, visitor, "Versions", body)
@@ -71,7 +74,9 @@ async def story(console: Console, request: web.Request, visitor: Visitor) -> web
         found = target.call("events.query", cause=cause, details=False, limit=MAX_RECORDS)
         if not found["events"]:
             raise ApiError(errors.NOT_FOUND, f"nothing is on record about {cause}")
-        told, change = log_book.worded(tell(cause, found["events"], snapshot.status), Changes(target, visitor.name))
+        told, change = history_pages.worded(
+            tell(cause, found["events"], snapshot.status), Changes(target, visitor.name)
+        )
         return told, console.html.render(
             "story.html",
             story=told,

@@ -6,21 +6,21 @@ from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from crm.admin.verbs.lifecycle import RESTART
+from crm.console.change_summary import CLUSTER, end_of, subject
 from crm.console.changes import Changes
-from crm.console.deeds import CLUSTER, end_of, subject
 from crm.health.codes import Code
-from crm.verbs.lifecycle import RESTART
-from crm.verbs.status.services import everything
+from crm.health.status.services import everything
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.live import Snapshot
-    from crm.verbs.status.model import ClusterStatus
-    from crm.verbs.target import Target
+    from crm.health.status.model import ClusterStatus
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """`key` is as `Deed.holds`. `about`: its resource and node. `until` is 0 without an end."""
+    """`key` is as `ChangeSummary.holds`. `about`: its resource and node. `until` is 0 without an end."""
 
     key: str
     text: str

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.config.releases import too_old
 from crm.console.pages import lookup
-from crm.releases import too_old
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 LINES: Final = 200
 

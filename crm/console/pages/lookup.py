@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus
-from crm.verbs.status.services import wholes
-from crm.verbs.tickets import Ticket
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.tickets import Ticket
+from crm.health.status.model import ClusterStatus, NodeStatus, ResourceStatus
+from crm.health.status.services import wholes
 
 
 def resource(status: ClusterStatus, name: str) -> ResourceStatus:

@@ -5,32 +5,32 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
-from agents import secrecy
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common import secrecy
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.fence import fence_reach
+from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import read
 from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import UTILIZATION, Reader
+from crm.config.releases import too_old
 from crm.console.pages import grid, holds, lookup
 from crm.console.pages.buttons import Button, node_buttons
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
 from crm.health.row import Level
-from crm.releases import too_old
-from crm.verbs import fence_reach
-from crm.verbs.resources import state_in
-from crm.verbs.status.outages import AWAY
-from crm.verbs.target import read
+from crm.health.status.outages import AWAY
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from lxml.etree import _Element
 
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus
-    from crm.verbs.target import Target
+    from crm.health.status.model import ClusterStatus, NodeStatus, ResourceStatus
 
 _UNFENCED: Final = "none"
 

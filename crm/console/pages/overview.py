@@ -7,30 +7,30 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
-from crm.api.errors import ApiError
-from crm.commands.nodes import Online
-from crm.commands.resources import start
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.nodes import Online
+from crm.admin.commands.resources import start
+from crm.admin.verbs import quorum
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
 from crm.health.codes import Code
 from crm.health.finding import Finding
+from crm.health.remedy import Step
 from crm.health.row import Health
+from crm.health.status.headline import Headline
+from crm.health.status.services import FENCING, MAX_NAMED, everything, health, leaves
+from crm.health.status.standby import AFTER_A_FAILURE
+from crm.health.status.updating import DOING
+from crm.health.status.verdict import judge
 from crm.policy.reasons.words import listed
-from crm.verbs import quorum
-from crm.verbs.status.headline import Headline
-from crm.verbs.status.remedy import Step
-from crm.verbs.status.services import FENCING, MAX_NAMED, everything, health, leaves
-from crm.verbs.status.standby import AFTER_A_FAILURE
-from crm.verbs.status.updating import DOING
-from crm.verbs.status.verdict import judge
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.verbs.status.model import ClusterStatus, Fencing
-    from crm.verbs.target import Target
+    from crm.health.status.model import ClusterStatus, Fencing
 
 LATELY_S: Final = 12 * 3600
 """Time in seconds for which the page of a healthy cluster mentions that a node was switched off."""

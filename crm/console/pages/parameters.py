@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from agents import secrecy
-from agents.metadata import PRIVATE_NAMES, SUPPLIED, AgentMetadata, Parameter
+from agents.common import secrecy
+from agents.runner.metadata import PRIVATE_NAMES, SUPPLIED, AgentMetadata, Parameter
+from crm.admin.verbs.secrecy import Secrets
+from crm.admin.verbs.secrets import MARK
 from crm.cib.settings import Reader
 from crm.console.forms.resources import described
-from crm.verbs.secrecy import Secrets
-from crm.verbs.secrets import MARK
 
 if TYPE_CHECKING:
     from lxml import etree

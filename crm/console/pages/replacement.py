@@ -9,20 +9,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.commands.nodes import ConfirmOff
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.nodes import ConfirmOff
+from crm.admin.verbs import quorum
+from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import read
 from crm.console.pages import lookup
 from crm.console.pages.buttons import Button
 from crm.console.rights import Rights
-from crm.verbs import quorum
-from crm.verbs.resources import state_in
-from crm.verbs.target import read
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.verbs.target import Target
 
 
 class ReplacementPage:

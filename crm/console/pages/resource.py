@@ -8,41 +8,40 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
-from crm.api.errors import ApiError
-from crm.commands.resources import Cleanup
-from crm.console import log_book, plain_events
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.resources import Cleanup
+from crm.admin.verbs.constraints import sentences
+from crm.admin.verbs.replicas import kept_files
+from crm.admin.verbs.resources import Record, history, state_in
+from crm.admin.verbs.target import read as whole
+from crm.console import history_pages, plain_events
 from crm.console.changes import Change, Changes
-from crm.console.concerning import Trial
+from crm.console.event_groups import TOGETHER_MS
 from crm.console.pages import grid, holds, lookup, parameters, service
 from crm.console.pages.buttons import Button, delete_button, resource_buttons, unprotect_buttons
 from crm.console.pages.history import differences
+from crm.console.related_changes import Trial
 from crm.console.rights import Rights
-from crm.console.stories import TOGETHER_MS
-from crm.events import words
+from crm.core.events import words
+from crm.forecast.why.answer import answer as why
+from crm.health.status.headline import Health, health, leaves
+from crm.health.status.model import State
+from crm.health.status.outages import cause_of, failures_of
+from crm.health.status.services import pieces
+from crm.health.status.steps import without_cleanup
+from crm.health.status.words import once
 from crm.policy.model import ClusterState, Primitive
-from crm.verbs import constraint_sentences, kept_files
-from crm.verbs.resources import Record, history, state_in
-from crm.verbs.status.headline import Health, health, leaves
-from crm.verbs.status.model import State
-from crm.verbs.status.outages import cause_of, failures_of
-from crm.verbs.status.services import pieces
-from crm.verbs.status.steps import (
-    without_cleanup,
-)
-from crm.verbs.status.words import once
-from crm.verbs.target import read as whole
-from crm.why.answer import answer as why
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from lxml import etree
 
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.verbs.status.model import ClusterStatus, Failure, ResourceStatus
-    from crm.verbs.target import Target
-    from crm.why.candidates import Proposal
+    from crm.forecast.why.candidates import Proposal
+    from crm.health.status.model import ClusterStatus, Failure, ResourceStatus
 
 SAID: Final = 12
 """Maximum number of events on the page."""
@@ -141,7 +140,7 @@ class ResourcePage:
         explained = answer(cib, self._name, target)
         changes = Changes(target, snapshot.user)
         changed = suspects(status, cib, top, changes)
-        rules = [(each, may.edit(objects[each.id])) for each in constraint_sentences.about(cib, names)]
+        rules = [(each, may.edit(objects[each.id])) for each in sentences.about(cib, names)]
         settable = editable or (element is not None and may.edit(*element.iterfind("instance_attributes/nvpair")))
         description = own[0].get("description", "") if own else ""
         head, state = snapshot.headline, state_in(cib)
@@ -223,7 +222,7 @@ def said(
     told: dict[str, tuple[dict[str, Any], str, str]] = {}
     for key in sorted(found, reverse=True):
         record, text = found[key], plain_events.sentence(found[key])
-        if changes and (change := log_book.change_of(record, changes)) and change.deeds:
+        if changes and (change := history_pages.change_of(record, changes)) and change.deeds:
             if change.is_record:
                 continue
             text = change.text

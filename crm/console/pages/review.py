@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from agents import secrecy
-from crm.api.errors import ApiError
+from agents.common import secrecy
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing.same_commands import same_commands
 from crm.console import drafts
 from crm.console.daemon import SessionOverError
 from crm.console.drafts import Draft, Examined
@@ -18,14 +19,13 @@ from crm.console.hidden_secrets import Cover, opened, sealed
 from crm.console.pages import form as form_page
 from crm.console.pages.action import DISTURBING, WORDS, place
 from crm.console.pages.configuration import draft_of
-from crm.console.unfinished import UNFINISHED
+from crm.console.unsent_forms import UNFINISHED
 from crm.console.web import Console, Visitor, redirect
-from crm.editing.same_commands import same_commands
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,33 +7,33 @@ from copy import deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from agents import secrecy
-from agents.known import Kind
-from crm.api.errors import ApiError
+from agents.common import secrecy
+from agents.common.ipc.errors import ApiError
+from agents.common.known_agents import Kind
+from crm.admin.verbs.resources import state_in
 from crm.cib import claims
 from crm.cib.settings import Reader
-from crm.console import questions
+from crm.console import service_summary
 from crm.console.pages import grid, journal
 from crm.console.pages.what_if import MAX_RESOURCES
-from crm.console.questions import Service
+from crm.console.service_summary import Service
+from crm.forecast.rehearsal.inputs import of_cluster
+from crm.forecast.rehearsal.run import Rehearser, Result
+from crm.health.checks.results import Results
 from crm.health.row import Health
+from crm.health.status.services import health, pieces, services
 from crm.policy import needs
 from crm.policy.related import related
-from crm.protect.service import services as configured
-from crm.rehearsal.question import of_cluster
-from crm.rehearsal.run import Rehearser, Result
-from crm.verbs.resources import state_in
-from crm.verbs.status.services import health, pieces, services
-from crm.verbs.unmet import Results
+from crm.workflows.protect.service import services as configured
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
     from crm.console.rights import Rights
-    from crm.verbs.status.model import ClusterStatus
-    from crm.verbs.target import Target
+    from crm.health.status.model import ClusterStatus
 
 MAX_DEATHS: Final = 3
 """A service on more nodes is rehearsed only by the page What if."""
@@ -51,7 +51,7 @@ def find(status: ClusterStatus, cib: _Element, name: str) -> Service | None:
     if name not in known:
         return None
     needed = {each.needed for each in needs.with_indirect(needs.of(cib), name)}
-    others = (each for each in known.values() if each.id != name and needed & questions.names_in([each]))
+    others = (each for each in known.values() if each.id != name and needed & service_summary.names_in([each]))
     return Service(status, known[name], tuple(others), Reader.agreed(cib).option("spare-check-interval").ms != 0)
 
 
@@ -59,7 +59,7 @@ def relied_on(service: Service, cib: _Element) -> list[str]:
     """Return the nodes whose death can end a service: its own, and those of what constraints tie to it."""
     numbers = related(cib, ("rsc_order", "rsc_colocation"))
     tied = [each for each in service.status.resources if numbers.get(each.id) == numbers.get(service.whole.id)]
-    return questions.places_of([service.whole, *tied])
+    return service_summary.places_of([service.whole, *tied])
 
 
 def parts(
@@ -68,7 +68,7 @@ def parts(
     """Return the health for the headline, and the parts. A service that only runs gets no green tick."""
     view, whole, status = html.parts("service.parts.html"), service.whole, service.status
     service = replace(service, barring=tuple(_barring(target, cib, service)))
-    answers = questions.answers(service, _deaths(target, cib, relied_on(service, cib)))
+    answers = service_summary.answers(service, _deaths(target, cib, relied_on(service, cib)))
     how = Health.UNKNOWN if service.is_hidden else health(whole)
     verdicts = {each.health for each in answers}
     if how is Health.GOOD and (Health.WARNING in verdicts or any(each.health is not how for each in service.findings)):
@@ -96,7 +96,7 @@ def _can_move(service: Service) -> bool:
 
 def _barring(target: Target, cib: _Element, service: Service) -> Iterator[str]:
     if any(each.state == "unmet" for each in service.checks):
-        own = questions.names_in([service.whole])
+        own = service_summary.names_in([service.whole])
         for each in Results(state_in(cib), target.call("status")).with_accepted():
             if each.is_accepted and each.bars_takeover and each.check.subject in own:
                 yield f"Accepted as a condition: {each.check.node} cannot take over, because {each.obstacle.cause}."

@@ -6,23 +6,23 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.documents import DocumentTarget
+from crm.admin.verbs.fence import fencing
+from crm.console.agent_choices import offers
 from crm.console.drafts import current
 from crm.console.forms import cluster, resources
 from crm.console.forms.entries import Entries
-from crm.console.offers import offers
 from crm.console.pages import form, what_if
 from crm.console.rights import Rights
-from crm.editing.review.lone_addresses import lone_addresses
-from crm.verbs import fencing
-from crm.verbs.documents import DocumentTarget
+from crm.forecast.review.lone_addresses import lone_addresses
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 
 async def start(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:

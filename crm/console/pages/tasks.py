@@ -11,21 +11,21 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.commands.command import Author
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.command import Author
+from crm.admin.verbs.replicas import kept_files
+from crm.admin.verbs.replicas.kept_files import Selection
+from crm.admin.verbs.resources import state_of
 from crm.console.commands import PROGRAM
 from crm.console.live import digest
 from crm.console.web import redirect
-from crm.drill import course, plan
-from crm.verbs import kept_files
-from crm.verbs.kept_files import Selection
-from crm.verbs.resources import state_of
-from crm.work.plan import Report, Run, Work
+from crm.workflows.drill import plan, procedure
+from crm.workflows.driver.plan import Report, Run, Work
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 
 async def drill(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
@@ -38,7 +38,7 @@ async def drill(console: Console, request: web.Request, visitor: Visitor) -> web
             raise ApiError(errors.CONFLICT, " ".join(untried))
 
         def perform(run: Run) -> Report:
-            result = course.perform(made, run.target, Author(PROGRAM, f"{visitor.name} via the {PROGRAM}"), run.tell)
+            result = procedure.perform(made, run.target, Author(PROGRAM, f"{visitor.name} via the {PROGRAM}"), run.tell)
             return Report(tuple(result.done), tuple(result.failures), result.unproven)
 
         line = shlex.join(("crm", "drill", name, *nodes))

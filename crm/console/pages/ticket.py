@@ -5,17 +5,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
+from crm.admin.verbs.constraints import sentences
+from crm.admin.verbs.target import read
 from crm.console.pages import grid, lookup
 from crm.console.pages.buttons import ticket_buttons
 from crm.console.rights import Rights
-from crm.verbs import constraint_sentences
-from crm.verbs.status.headline import health
-from crm.verbs.target import read
+from crm.health.status.headline import health
 
 if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.verbs.target import Target
 
 
 class TicketPage:
@@ -33,13 +33,13 @@ class TicketPage:
             for each in read(target).iterfind("configuration/constraints/rsc_ticket")
             if each.get("ticket") == self._name
         ]
-        names = {name for each in needing for name in constraint_sentences.resources(each)}
+        names = {name for each in needing for name in sentences.resources(each)}
         rows = [
             (each.id, health(each), grid.describe(each))
             for each in lookup.everything(snapshot.status.resources)
             if each.id in names
         ]
-        losses = [(constraint_sentences.describe(each), each.get("loss-policy") or "stop") for each in needing]
+        losses = [(sentences.describe(each), each.get("loss-policy") or "stop") for each in needing]
         view = self._html.parts("ticket.parts.html")
         buttons = Rights(snapshot, target).only(ticket_buttons(ticket))
         return {"state": str(view.state(ticket, buttons)), "needed": str(view.needed(rows, losses))}

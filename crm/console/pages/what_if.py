@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.console.drafts import Draft, changed, current
 from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
-from crm.rehearsal.faults import Fault
-from crm.rehearsal.outcome import ORDER, Effect
-from crm.rehearsal.question import of_cluster, with_deadtime
-from crm.rehearsal.run import Rehearsal, Result, rehearse
+from crm.forecast.rehearsal.faults import Fault
+from crm.forecast.rehearsal.inputs import of_cluster, with_deadtime
+from crm.forecast.rehearsal.outcome import ORDER, Effect
+from crm.forecast.rehearsal.run import Rehearsal, Result, rehearse
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+    from crm.admin.verbs.target import Target
     from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 MAX_RESOURCES: Final = 200
 """Maximum number of primitives for a rehearsal that begins without a question. More of them take long."""

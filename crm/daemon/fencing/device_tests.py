@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final
 
 from agents.types import ExecStatus, OperationResult
-from crm.daemon.clock import now_ms
+from crm.daemon.base.clock import now_ms
 from fencing.core import HOPELESS
 from fencing.devices import Device
 

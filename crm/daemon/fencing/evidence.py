@@ -15,8 +15,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from crm.api.errors import ApiError
-from crm.daemon.clock import now_ms
+from agents.common.ipc.errors import ApiError
+from crm.daemon.base.clock import now_ms
 from crm.daemon.fencing.host import FencingHost
 from messaging.types import Member
 

@@ -18,10 +18,10 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Final
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from agents.common.linux.atomic_file import write_atomically
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing.host import FencingHost
-from crm.daemon.tasks import Tasks
-from messaging.durable import write_atomically
 from messaging.types import View
 
 LOOK_S: Final = 1.0

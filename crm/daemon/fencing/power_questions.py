@@ -1,7 +1,7 @@
 """Asks the fence devices about the power of living members. `fencing.power_reports` decides when, and what follows.
 
 Theory of operation. The agent runs on the member that monitors the device, where the two take turns
-(`agents.stonith.Sessions`). After the answer, the member in question gets a call. Any reply proves that it has outlived
+(`agents.runner.standards.stonith.Sessions`). After the answer, the member in question gets a call. Any reply proves that it has outlived
 the answer, also the error of an earlier version.
 
 Each question and each answer goes to all members. Each member stores the answers "off", because it may restart while
@@ -18,19 +18,19 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Any, Final
 
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.linux.atomic_file import write_atomically
 from agents.types import ExecStatus, OperationResult
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.daemon.clock import now_ms
+from crm.core.fencing.configuration import FenceConfiguration
+from crm.daemon.base.clock import now_ms
+from crm.daemon.base.peers import Peers
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing.host import FencingHost, rest_of_group
-from crm.daemon.peers import Peers
-from crm.daemon.tasks import Tasks
-from fencing.cluster.configuration import FenceConfiguration
 from fencing.core import Fencer
 from fencing.devices import STATUS_OFF, Device
+from fencing.known_targets import KnownTargets
 from fencing.power_reports import NEVER_MS, Report, Said, said_in_words
-from fencing.reach import Reach
-from messaging.durable import write_atomically
 from messaging.types import Member
 
 LOOK_S: Final = 2.5
@@ -135,7 +135,7 @@ class PowerQuestions:
 
     async def _answer(self, device: Device, member: Member, question: Report) -> Report | None:
         if self._reports.depends_on_list(device, member.name):  # It may say "off" about each node that it lacks.
-            result, reach = await self._run(device, "list", member.name), Reach()
+            result, reach = await self._run(device, "list", member.name), KnownTargets()
             only = device.fixed_plug if device.always_same else ""
             if not (result.ok and reach.learn_list(device.id, result.stdout, 0, only)):
                 return None

@@ -1,7 +1,7 @@
 """Connects requests to fence a node with the fencer's core, its agents and the other members.
 
 Theory of operation. A request goes into the fencer's core. Its effects are agents to run (`crm.daemon.fencing.runs`:
-here or on another member), timers, and answers. The configuration has the devices (`fencing.cluster.configuration`),
+here or on another member), timers, and answers. The configuration has the devices (`crm.core.fencing.configuration`),
 and the metadata say what an agent can do (`crm.daemon.fencing.agents`).
 
 A node is fenced once, even if several members ask or the DC changes meanwhile. All members know the current and
@@ -22,16 +22,20 @@ from typing import Any, Final
 
 from lxml import etree
 
-from agents.runner import Runner
-from agents.stonith import ROUTINE
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.runner.core import Runner
+from agents.runner.standards.stonith import ROUTINE
 from agents.types import SELF_FENCING, ExecStatus, Operation, OperationResult
-from crm.api import errors
-from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.inventory import Inventory
-from crm.controller import properties
-from crm.controller.effects import Fence
-from crm.daemon.clock import epoch_s, now_ms
+from crm.core.controller import properties
+from crm.core.controller.effects import Fence
+from crm.core.fencing.configuration import FenceConfiguration, read_configuration, where_running
+from crm.core.fencing.registered import Registered
+from crm.daemon.base.clock import epoch_s, now_ms
+from crm.daemon.base.peers import Peers
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing import device_tests
 from crm.daemon.fencing.agents import CURIOSITY_S, FenceAgents
 from crm.daemon.fencing.evidence import Evidence
@@ -42,11 +46,7 @@ from crm.daemon.fencing.shared_history import EXCHANGE_LIMIT_S, FenceNews
 from crm.daemon.fencing.storage import Storage
 from crm.daemon.fencing.switching_on import SwitchingOn
 from crm.daemon.fencing.watchdogs import SelfFencing
-from crm.daemon.peers import Peers
-from crm.daemon.tasks import Tasks
 from fencing.budget import Budget
-from fencing.cluster.configuration import FenceConfiguration, read_configuration, where_running
-from fencing.cluster.registered import Registered
 from fencing.core import ASK_TIMEOUT_MS, ENVIRONMENT, STATUS_OFF, STATUS_ON, Fencer, fenced_by
 from fencing.devices import Device
 from fencing.types import (

@@ -17,13 +17,13 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from agents.runner import Runner
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.runner.core import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.daemon.clock import epoch_ms
-from crm.daemon.peers import Peers
-from crm.daemon.secret_parameters import SecretError, revealed
+from crm.daemon.base.clock import epoch_ms
+from crm.daemon.base.peers import Peers
+from crm.daemon.executor.secret_parameters import SecretError, revealed
 
 _log = logging.getLogger("vigil.fencing")
 KEPT_CALLS: Final = 100

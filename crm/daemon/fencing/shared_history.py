@@ -2,7 +2,7 @@
 
 Theory of operation. The fencer of one member handles a request, and sends its beginning and its end to all others. A
 node that joins asks all members for their whole history, so a fenced node finds out why. An `on` that is still due
-(`fencing.due`) travels with the entries, so no member knows a reboot without it.
+(`fencing.pending_on`) travels with the entries, so no member knows a reboot without it.
 
 The exchange also detects false reports. Each success has the incarnation of the target that it ended (messaging assigns
 incarnations). If a node is a member with an incarnation that a device has ended, it was never off: either it was only
@@ -19,17 +19,17 @@ from collections.abc import Callable, Coroutine
 from dataclasses import asdict, fields
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.cib.settings import default_of
-from crm.daemon.clock import epoch_s, now_ms
+from crm.daemon.base.clock import epoch_s, now_ms
+from crm.daemon.base.peers import Peers
 from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
-from crm.daemon.peers import Peers
 from fencing import failures
 from fencing.budget import Budget
-from fencing.due import DueOn, DueOns
 from fencing.history import LOST, History
+from fencing.pending_on import PendingOn, PendingOns
 from fencing.types import Event, FenceAction, Outcome
 from messaging.types import View
 
@@ -55,12 +55,12 @@ class FenceNews:
         peers: Peers,
         members: Callable[[], dict[str, int]],
         spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[Any]],
-        due: DueOns | None = None,
+        due: PendingOns | None = None,
         changed: Callable[[str], None] = lambda _: None,
     ) -> None:
         self.budget = Budget(default_of("fencing-budget").number, default_of("fencing-budget-window").ms)
         self.reconsider = changed
-        self._due = due or DueOns(past)
+        self._due = due or PendingOns(past)
         self.panics = False
         """Whether this node resets itself when it learns that it was fenced. Otherwise it leaves the cluster."""
         self.lives: dict[str, tuple[int, int]] = {}
@@ -205,7 +205,7 @@ class FenceNews:
 
     async def _hear_due(self, params: dict[str, Any]) -> dict[str, Any]:
         """Merge another member's records. Earlier versions send none."""
-        records = [DueOn.from_json(told, now_ms()) for told in params.get("due", ())]
+        records = [PendingOn.from_json(told, now_ms()) for told in params.get("due", ())]
         for record in records:
             self._due.take(record)
         if records:

@@ -23,11 +23,11 @@ import contextlib
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from typing import Any, Final
 
+from agents.common.ipc.errors import ApiError
 from agents.types import OperationResult
-from crm.api.errors import ApiError
+from crm.daemon.base.peers import Peers
 from crm.daemon.fencing.host import FencingHost
 from crm.daemon.fencing.shared_history import FenceNews
-from crm.daemon.peers import Peers
 from fencing.core import STATUS_OFF
 from fencing.devices import Device
 from fencing.types import Event, FenceAction

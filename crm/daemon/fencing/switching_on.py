@@ -1,4 +1,4 @@
-"""Repeats the `on` that is due after a reboot (`fencing.due`), on one member.
+"""Repeats the `on` that is due after a reboot (`fencing.pending_on`), on one member.
 
 Theory of operation. The member that has confirmed the `off` makes the first attempt at once. After that, each member
 that knows of the `on` looks at it every `PAUSE_S`. It first asks all others what they know about the node, since one of
@@ -19,14 +19,14 @@ from typing import Any, Final
 
 from lxml import etree
 
-from crm.controller import remote
-from crm.daemon.clock import now_ms
+from crm.core.controller import remote
+from crm.daemon.base.clock import now_ms
+from crm.daemon.base.peers import Peers
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing.host import FencingHost
 from crm.daemon.fencing.shared_history import FenceNews
-from crm.daemon.peers import Peers
-from crm.daemon.tasks import Tasks
 from fencing.core import Fencer
-from fencing.due import DueOn
+from fencing.pending_on import PendingOn
 from fencing.types import Event
 
 PAUSE_S: Final = 10.0
@@ -79,7 +79,7 @@ class SwitchingOn:
             self._watched.add(target)
             self._tasks.start(self._repeat(target))
 
-    def _open(self, target: str) -> DueOn | None:
+    def _open(self, target: str) -> PendingOn | None:
         record = self._core.due.of(target)
         return record if record is not None and record.limits_ms else None
 
@@ -125,7 +125,7 @@ class SwitchingOn:
         return self._rank(str(params["target"]))
 
 
-def _described(record: DueOn) -> dict[str, Any]:
+def _described(record: PendingOn) -> dict[str, Any]:
     return {
         "target": record.target,
         "devices": sorted(record.limits_ms),

@@ -1,7 +1,7 @@
 """Decides when the cluster may rely on a lost node's watchdog to have reset it.
 
 Theory of operation. Messaging knows for each peer whether its watchdog was active when it was last heard, and how long
-a reset can take (`messaging.watchdog_core`). The administrator must have permitted this fencing with
+a reset can take (`messaging.watchdog.core`). The administrator must have permitted this fencing with
 `fencing-watchdog-timeout`. A negative value uses the derived time. A positive value is a longer time; one that is
 shorter than the derived time is refused, since it would be a guess. If the target is still in the group, it first gets
 the order to stop feeding its watchdog, and must agree.
@@ -15,7 +15,7 @@ policy engine makes a new decision about a present node. A target that has agree
 resume: the order is stored there.
 
 The DC writes `have-watchdog`, so that commands and status know that nodes can be fenced without any device. It does so
-again when a client has replaced the configuration. Its own decisions do not wait for that (`crm.daemon.deciding`).
+again when a client has replaced the configuration. Its own decisions do not wait for that (`crm.daemon.scheduler.requests`).
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from typing import Any, Final
 
 from lxml import etree
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.cib.operations import Kind, Operation
-from crm.controller import properties
+from crm.core.controller import properties
+from crm.daemon.base.peers import Peers
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing.host import FencingHost, rest_of_group
 from crm.daemon.fencing.known_watchdogs import KnownWatchdogs
-from crm.daemon.peers import Peers
-from crm.daemon.tasks import Tasks
 from messaging.types import View
 
 _PAIR: Final = (

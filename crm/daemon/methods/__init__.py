@@ -1,9 +1,9 @@
 """Registers the methods of the local API, which shell, tools and agents call on this node.
 
-Theory of operation. A method checks its parameters and the client's permissions (`crm.daemon.access`), asks the
+Theory of operation. A method checks its parameters and the client's permissions (`crm.daemon.auth.access`), asks the
 responsible part of the daemon, and waits if the answer takes time. Questions that only the DC can answer go to it
 through `Peers`, so that every node gives the same answer. If the view changes meanwhile, the method asks again until
-its time is up. `register` has the table of all methods but those of `crm.node_steps.table`.
+its time is up. `register` has the table of all methods but those of `crm.workflows.steps.table`.
 """
 
 from __future__ import annotations
@@ -13,28 +13,28 @@ from typing import Any
 
 from crm.api.server import CONSOLE_CHALLENGE, CONSOLE_CLOSE, CONSOLE_OPEN, CONSOLE_START, GATEWAY_START, Call
 from crm.daemon.methods.attributes import AttributeMethods
+from crm.daemon.methods.change_lock import CURRENT, ChangeLock
 from crm.daemon.methods.cib import CibMethods
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.methods.console import ConsoleMethods
 from crm.daemon.methods.databases import DatabaseMethods
-from crm.daemon.methods.equipping import EquippingMethods
 from crm.daemon.methods.fence_trials import TrialMethods
 from crm.daemon.methods.fencing import FencingMethods
+from crm.daemon.methods.fencing_settings import FencingSettingsMethods
 from crm.daemon.methods.files import FileMethods
 from crm.daemon.methods.gateway import GatewayMethods
 from crm.daemon.methods.keepers import KeeperMethods
 from crm.daemon.methods.machine import MachineMethods
-from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
 from crm.daemon.methods.network import NetworkMethods
 from crm.daemon.methods.nodes import NodesMethods
 from crm.daemon.methods.quorum import QuorumMethods
+from crm.daemon.methods.replication_lag import MEASURE, ReplicationLagMethods
 from crm.daemon.methods.report import ReportMethods
 from crm.daemon.methods.resources import ResourceMethods
 from crm.daemon.methods.secrets import SecretMethods
 from crm.daemon.methods.steps import StepMethods
 from crm.daemon.methods.timing import TimingMethods
-from crm.daemon.methods.turn import CURRENT, Turn
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 
 
 def register(node: Node) -> None:
@@ -46,13 +46,13 @@ def register(node: Node) -> None:
         AttributeMethods(node),
     )
     fencing, secrets, console = FencingMethods(node), SecretMethods(node), ConsoleMethods(node)
-    report, turn = ReportMethods(node), Turn()
-    equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
+    report, turn = ReportMethods(node), ChangeLock()
+    equipping, trials = FencingSettingsMethods(node, turn), TrialMethods(node)
     steps = StepMethods(node)
     steps.register()
     MachineMethods(node).register()
     files = FileMethods(node, steps)
-    measuring = MeasuringMethods(node)
+    measuring = ReplicationLagMethods(node)
     databases = DatabaseMethods(node, steps)
     table: dict[str, Callable[[Call], Any]] = {
         "cib.query": cib.query,

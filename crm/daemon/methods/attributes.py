@@ -9,17 +9,17 @@ from typing import Any
 
 from lxml import etree
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.node_names import spelled
 from crm.api.server import Call
-from crm.attributes.values import for_cib
 from crm.cib import xml
 from crm.cib.operations import Kind, Operation
-from crm.controller import remote, status
-from crm.controller.messages import Changes
-from crm.daemon.access import Visitor, user_of
-from crm.daemon.clock import epoch_s
+from crm.core.attributes.values import for_cib
+from crm.core.controller import remote, status
+from crm.core.controller.messages import Changes
+from crm.daemon.auth.access import Visitor, user_of
+from crm.daemon.base.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 
 

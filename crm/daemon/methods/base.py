@@ -8,16 +8,16 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.node_names import spelled
 from crm.api.server import Call
 from crm.cib import xml
-from crm.controller import remote, status
-from crm.controller.messages import Changes
-from crm.daemon.access import Visitor, name_of
-from crm.daemon.node import Node
-from crm.daemon.peers import Handler
+from crm.core.controller import remote, status
+from crm.core.controller.messages import Changes
+from crm.daemon.auth.access import Visitor, name_of
+from crm.daemon.base.peers import Handler
+from crm.daemon.node.assembly import Node
 
 SYNC_LIMIT_S: Final = 10.0
 """Time for the members to be synchronised again. It is shorter than the timeout of a monitor that sets an attribute."""

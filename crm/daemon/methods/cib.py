@@ -8,28 +8,31 @@ from typing import Any, Final
 
 from lxml import etree
 
-from crm.api import errors
-from crm.api.errors import ApiError, ErrorItem
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError, ErrorItem
 from crm.api.server import Call
-from crm.cib import member_names, operations, prepared, rules_in_effect, schema, unsupported, without_fencing, xml
+from crm.cib import operations, schema, xml
 from crm.cib.acl import too_costly
 from crm.cib.editor import IdIndex
 from crm.cib.operation_types import MAX_STEPS
 from crm.cib.operations import Kind, Operation, Refusal
-from crm.cib.record_changes import as_state
-from crm.cib.replica import durable_bytes
+from crm.cib.records import rules_in_effect
+from crm.cib.replication import prepared
+from crm.cib.replication.record_changes import as_state
+from crm.cib.replication.replica import durable_bytes
+from crm.cib.replication.saved_copy import with_present_certificates, without_status
+from crm.cib.replication.store import StoreError
 from crm.cib.report import ReportItem
-from crm.cib.saved_copy import with_present_certificates, without_status
 from crm.cib.settling import Settled, settled
-from crm.cib.store import StoreError
 from crm.cib.upgrade_for_clients import resolved
-from crm.cib.verify import check_changes
+from crm.cib.validation import member_names, unsupported, without_fencing
+from crm.cib.validation.verify import check_changes
 from crm.cib.xml import Version
-from crm.daemon.access import user_of
-from crm.daemon.clock import epoch_s
+from crm.daemon.auth.access import user_of
+from crm.daemon.base.clock import epoch_s
+from crm.daemon.base.own_thread import in_own_thread
+from crm.daemon.base.settings import DaemonSettings
 from crm.daemon.methods.base import NodeMethods
-from crm.daemon.own_thread import in_own_thread
-from crm.daemon.settings import DaemonSettings
 from crm.policy.replicas.lifetime import with_void_records
 from crm.policy.settings import Settings
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.version import VERSION
 from crm.api.server import Call
 from crm.daemon.methods.base import NodeMethods
-from crm.daemon.overview import group_membership, overview
-from crm.version import VERSION
+from crm.daemon.node.overview import group_membership, overview
 from messaging.client import QueryFailed
 
 WAIT_DEFAULT_MS: Final = 120_000

@@ -10,23 +10,23 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.name_services import look_up_users
 from crm.api.server import LOGIN, Call, Feed, Hub, Peer, Session
 from crm.api.users import groups_of
 from crm.cib import xml
 from crm.cib.brief import brief
-from crm.controller.status import ForgetOperation, ForgetResource, Lock, Operation, Update
-from crm.daemon import access, accounts, console_certificate, proofs
+from crm.core.controller.status import ForgetOperation, ForgetResource, Lock, Operation, Update
+from crm.daemon.auth import access, accounts, console_certificate, logins
+from crm.daemon.auth.sessions import InvalidTokenError, Kind, Sessions, Token
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.gateway import issue_certificate
-from crm.daemon.node import Node
-from crm.daemon.sessions import InvalidTokenError, Kind, Sessions, Token
+from crm.daemon.node.assembly import Node
 from messaging.errors import SetupError
 
 if TYPE_CHECKING:
-    from messaging.keyring import Keyring
+    from messaging.wire.keyring import Keyring
 
 PEER_S: Final = 2.0
 """Time for another member to answer."""
@@ -56,7 +56,7 @@ class ConsoleMethods(NodeMethods):
     def __init__(self, node: Node) -> None:
         super().__init__(node)
         self._sessions = Sessions()
-        self._attempts = proofs.Attempts()
+        self._attempts = logins.Attempts()
         self._named, self._nameless = Hub(), Hub()
         node.api.sessions = self.session
         node.cib.listeners.append(self._recorded)
@@ -145,21 +145,21 @@ class ConsoleMethods(NodeMethods):
         """
         user, group = proof["user"], self.node.settings.api_group
         self._need_attempt(user, proof["address"])
-        known = await proofs.ask(proof)
+        known = await logins.ask(proof)
         if known is None or group not in await look_up_users(groups_of, user):
             self._refuse(proof, user, f"wrong name or password, or not in the group {group}")
         return user
 
     async def _certified(self, proof: dict[str, str]) -> dict[str, Any]:
         self._need_attempt("", proof["address"])
-        found = await proofs.ask(proof)
+        found = await logins.ask(proof)
         if found is None:
             self._refuse(proof, "", "this is no certificate of a user of this cluster with its key")
         return self._new_session(found["user"], found["certificate"])
 
     def _need_attempt(self, user: str, address: str) -> None:
         if not self._attempts.allowed(user, address, time.monotonic()):
-            text = f"too many failed logins; try again in {proofs.WINDOW_S // 60} minutes, or use crm console"
+            text = f"too many failed logins; try again in {logins.WINDOW_S // 60} minutes, or use crm console"
             raise ApiError(errors.REFUSED, text)
 
     def _refuse(self, proof: dict[str, str], user: str, text: str) -> NoReturn:
@@ -274,7 +274,7 @@ class ConsoleMethods(NodeMethods):
 
     def _ring(self) -> Keyring:
         """Return the current keys, which can change while the daemon runs."""
-        from messaging import keyring  # See `sessions`: only logins need it.
+        from messaging.wire import keyring  # See `sessions`: only logins need it.
 
         try:
             return keyring.load(self.node.settings.key_file)

@@ -1,4 +1,4 @@
-"""API methods with which wizards inspect and prepare the servers of a database. `agents.preparation` has the steps.
+"""API methods with which wizards inspect and prepare the servers of a database. `agents.databases.setup` has the steps.
 
 The node that gets the request leads through them. It goes on if the client disconnects, so that no server is left
 running outside the cluster.
@@ -12,17 +12,17 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any, Final
 
-from agents.preparation.job import AGENTS
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.databases.setup.job import AGENTS
 from crm.api.server import Call
 from crm.cib.settings import Reader
-from crm.daemon.access import name_of
+from crm.config.releases import too_old
+from crm.daemon.auth.access import name_of
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.steps import StepMethods
-from crm.daemon.node import Node
-from crm.node_steps import orders, table
-from crm.releases import too_old
+from crm.daemon.node.assembly import Node
+from crm.workflows.steps import orders, table
 
 PASSWORD_BYTES: Final = 16
 """MariaDB's replication accepts 32 characters."""

@@ -16,16 +16,16 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, Final
 
-from agents.process import run_process
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.runner.process import run_process
 from agents.types import AgentId, Operation, OperationResult
-from crm.api import errors
-from crm.api.errors import ApiError
 from crm.api.server import Call
-from crm.daemon.access import name_of
+from crm.daemon.auth.access import name_of
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.fencing import LOOK_S
-from crm.daemon.node import Node
-from crm.daemon.tasks import Tasks
+from crm.daemon.node.assembly import Node
 from fencing import power
 from messaging.types import Member
 

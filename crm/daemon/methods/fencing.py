@@ -11,16 +11,16 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.node_names import spelled
 from crm.api.server import Call
-from crm.controller import properties
-from crm.daemon.access import name_of
-from crm.daemon.clock import epoch_s, now_ms
+from crm.core.controller import properties
+from crm.core.events.bounds import MAX_TEXT
+from crm.core.fencing.registered import Stamp
+from crm.daemon.auth.access import name_of
+from crm.daemon.base.clock import epoch_s, now_ms
 from crm.daemon.methods.base import NodeMethods
-from crm.events.bounds import MAX_TEXT
-from fencing.cluster.registered import Stamp
 from fencing.core import WATCHDOG, parse_list
 from fencing.devices import Device, HostCheck
 from fencing.failures import PRECISION_MS

@@ -1,7 +1,7 @@
 """API methods for the files that mirrored folders keep: the bin, and what is set aside.
 
 These files are the application's data. So even their list needs the right to change the whole CIB
-(`crm.daemon.access`). The folders come from the CIB, never from the client.
+(`crm.daemon.auth.access`). The folders come from the CIB, never from the client.
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ import os
 import re
 from typing import Any, Final
 
-from agents.known import FOLDERS
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.known_agents import FOLDERS
 from crm.api.server import Call
 from crm.cib import claims
 from crm.cib.settings import Reader
-from crm.daemon.access import name_of
+from crm.config.releases import too_old
+from crm.daemon.auth.access import name_of
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.steps import StepMethods
-from crm.daemon.node import Node
-from crm.node_steps import orders, table
-from crm.releases import too_old
+from crm.daemon.node.assembly import Node
+from crm.workflows.steps import orders, table
 
 _SELECTION: Final = ("resource", "node", "paths", "place", "since", "mass")
 

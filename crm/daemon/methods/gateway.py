@@ -6,11 +6,11 @@ import asyncio
 import sys
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.server import Call
 from crm.daemon.methods.base import NodeMethods
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 
 ISSUE_LIMIT_S: Final = 20.0
 
@@ -49,7 +49,7 @@ async def issue_certificate(key_file: str, role: str, name: str, *hosts: str) ->
     The libraries for it are larger than the daemon, which needs them for nothing else.
     """
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "crm.credentials", key_file, role, name, *hosts),
+        *(sys.executable, "-m", "crm.config.credentials", key_file, role, name, *hosts),
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from crm.api.server import Call
-from crm.controller import status
+from crm.core.controller import status
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.cib import answer_to
-from crm.daemon.overview import group_membership
+from crm.daemon.node.overview import group_membership
 
 
 class KeeperMethods(NodeMethods):

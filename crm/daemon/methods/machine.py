@@ -9,13 +9,14 @@ import shutil
 from contextlib import suppress
 from typing import Any, Final
 
-from agents import mount_table, unit_journal
-from agents.environment import base_environment
-from agents.loose_thread import in_loose_thread
-from agents.paths import AgentPaths
-from agents.systemd import unit_name
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.linux import mount_table
+from agents.common.process.daemon_thread import in_loose_thread
+from agents.runner.environment import base_environment
+from agents.runner.paths import AgentPaths
+from agents.runner.systemd import journal
+from agents.runner.systemd.units import unit_name
 from crm.api.server import Call
 from crm.cib.settings import Reader
 from crm.daemon.methods.base import NodeMethods
@@ -59,7 +60,7 @@ class MachineMethods(NodeMethods):
 
     async def _own_journal(self, order: dict[str, Any]) -> dict[str, Any]:
         environment = base_environment(AgentPaths.from_environment())
-        if (lines := await unit_journal.excerpt(order["units"], order["limit"], environment, ANSWER_S - 1)) is None:
+        if (lines := await journal.excerpt(order["units"], order["limit"], environment, ANSWER_S - 1)) is None:
             raise ApiError(errors.FAILED, "journalctl has failed, or gives no answer")
         return {"lines": lines}
 

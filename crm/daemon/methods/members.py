@@ -8,13 +8,13 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from pathlib import Path
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.linux.atomic_file import sync_folder
 from crm.daemon.methods.base import ASK_AGAIN_S
+from crm.daemon.methods.change_lock import CURRENT, ChangeLock
 from crm.daemon.methods.quorum import QuorumMethods
-from crm.daemon.methods.turn import CURRENT, Turn
-from crm.daemon.node import Node
-from messaging.durable import sync_folder
+from crm.daemon.node.assembly import Node
 
 PHASE_S: Final = 60.0
 NEXT: Final = "next.json"
@@ -28,9 +28,9 @@ Handler = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 class MemberMethods(QuorumMethods):
     """Asks every member to do its part of a change. One change at a time (`turn`)."""
 
-    def __init__(self, node: Node, turn: Turn | None = None) -> None:
+    def __init__(self, node: Node, turn: ChangeLock | None = None) -> None:
         super().__init__(node)
-        self._turn = turn or Turn()
+        self._turn = turn or ChangeLock()
         self._busy = self._turn.lock
         self._handlers: dict[str, Handler] = {}
         self._changes: set[asyncio.Task[dict[str, Any]]] = set()

@@ -7,7 +7,7 @@ Theory of operation. The node that gets the request leads. It asks every member 
   prepare   each member writes the changed file to its disk (`vigil.toml.next`) and returns the resulting nodes
   commit    if all returned the same nodes, each member replaces its file, and its messaging and crm use the new nodes
 
-Then the members change the votes, in two steps of their own (`messaging.quorum`). Before the commit nothing has
+Then the members change the votes, in two steps of their own (`messaging.quorum.votes`). Before the commit nothing has
 changed. If a member fails during the commit, repeating the command completes it, since members skip what they have
 already done.
 
@@ -24,15 +24,15 @@ import asyncio
 import json
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.server import Call
-from crm.controller import status
+from crm.core.controller import status
+from crm.daemon.base.settings import SettingsError, load
+from crm.daemon.methods.change_lock import GOING_ON, ChangeLock
 from crm.daemon.methods.members import NEXT, PHASE_S, MemberMethods, config, next_file, replace_file
-from crm.daemon.methods.turn import GOING_ON, Turn
-from crm.daemon.node import Node
-from crm.daemon.settings import SettingsError, load
-from messaging import forecast
+from crm.daemon.node.assembly import Node
+from messaging.quorum import forecast
 
 LEAVE_S: Final = 600.0
 
@@ -40,7 +40,7 @@ LEAVE_S: Final = 600.0
 class NodesMethods(MemberMethods):
     """Implements the API's `nodes.change`, and the requests between members that it needs."""
 
-    def __init__(self, node: Node, turn: Turn) -> None:
+    def __init__(self, node: Node, turn: ChangeLock) -> None:
         super().__init__(node, turn)
         self.handle("nodes.prepare", self.prepare)
         self.handle("nodes.place", self.place)

@@ -1,6 +1,6 @@
 """API method for support reports: the logs and decisions of another member.
 
-Theory of operation. Each member packs its own files in a process of its own (`crm.verbs.report`), because that can take
+Theory of operation. Each member packs its own files in a process of its own (`crm.admin.verbs.report`), because that can take
 a minute, and the daemon must not wait. The archive travels as a message between the members. Only root gets it: logs
 say more than the access control lists of the CIB permit.
 """
@@ -14,19 +14,19 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from agents.environment import base_environment
-from agents.process import run_process
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.runner.environment import base_environment
+from agents.runner.process import run_process
 from crm.api.server import Call
-from crm.daemon import access
+from crm.daemon.auth import access
 from crm.daemon.methods.base import NodeMethods
 
 LIMIT_MS: Final = 45_000
 """How long a member may need to pack its files. Clients wait for 60 s."""
 MAX_ARCHIVE_BYTES: Final = 40 << 20
 """Maximum size of an archive. Messages between members have at most 64 MiB."""
-_COMMAND: Final = (sys.executable, "-P", "-m", "crm.verbs.report")
+_COMMAND: Final = (sys.executable, "-P", "-m", "crm.admin.verbs.report")
 
 
 class ReportMethods(NodeMethods):

@@ -7,19 +7,19 @@ from typing import Any
 
 from lxml import etree
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.node_names import spelled
 from crm.api.server import Call
 from crm.cib import xml
 from crm.cib.history import NOT_RUNNING, is_pending, rc_of, result_attributes
-from crm.controller import failures, status
-from crm.controller.clearing import clear, primitives_of
-from crm.controller.graph import ResourceDefinition
-from crm.controller.messages import Changes
-from crm.controller.status import Attributes, Operation, Update
-from crm.daemon.access import name_of
-from crm.daemon.clock import epoch_s
+from crm.core.controller import failures, status
+from crm.core.controller.cleanup import clear, primitives_of
+from crm.core.controller.messages import Changes
+from crm.core.controller.status import Attributes, Operation, Update
+from crm.core.controller.transitions.graph import ResourceDefinition
+from crm.daemon.auth.access import name_of
+from crm.daemon.base.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 
 

@@ -1,11 +1,11 @@
 """API methods for secret parameters. The CIB holds `lrm://` instead of the value, and a file on each node holds the
 value.
 
-`crm.daemon.secret_parameters` reads the files.
+`crm.daemon.executor.secret_parameters` reads the files.
 
 Theory of operation. The node that gets the request writes its own file and asks every other member of the view to write
 theirs. The answer names absent nodes, which get the values later through `secret.sync`. Values travel over the links
-between the nodes, like the whole CIB. Each member passes a new value on to its remote nodes (`crm.daemon.remotes`).
+between the nodes, like the whole CIB. Each member passes a new value on to its remote nodes (`crm.daemon.executor.remotes`).
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ import asyncio
 from pathlib import Path
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.server import Call
-from crm.daemon import secret_parameters
+from crm.daemon.executor import secret_parameters
+from crm.daemon.executor.secret_parameters import SIGN, SecretError
 from crm.daemon.methods.base import NodeMethods
-from crm.daemon.secret_parameters import SIGN, SecretError
 
 MAX_BYTES: Final = 65_536
 PEER_S: Final = 10.0

@@ -1,4 +1,4 @@
-"""Runs the node steps of `crm.node_steps.table`.
+"""Runs the node steps of `crm.workflows.steps.table`.
 
 Theory of operation. The daemon that a client asks sends the order to a member, and records the event. The member runs
 the program. A change goes on if its client disconnects, or if its answer is late: half of one could leave a unit
@@ -13,20 +13,20 @@ import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from agents.environment import base_environment
-from agents.paths import AgentPaths
-from agents.process import run_process
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.runner.environment import base_environment
+from agents.runner.paths import AgentPaths
+from agents.runner.process import run_process
 from crm.api.server import Call
-from crm.daemon.access import name_of
+from crm.daemon.auth.access import name_of
+from crm.daemon.base.peers import Handler
+from crm.daemon.base.tasks import Tasks
 from crm.daemon.methods.base import NodeMethods
-from crm.daemon.node import Node
-from crm.daemon.peers import Handler
-from crm.daemon.tasks import Tasks
-from crm.node_steps import table
-from crm.node_steps.orders import Member, Values
-from crm.node_steps.table import Program, Step
+from crm.daemon.node.assembly import Node
+from crm.workflows.steps import table
+from crm.workflows.steps.orders import Member, Values
+from crm.workflows.steps.table import Program, Step
 
 MakeJob = Callable[[Values, Member], Values]
 

@@ -23,13 +23,13 @@ import json
 from pathlib import Path
 from typing import Any, Final
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.server import Call
+from crm.daemon.base.settings import SettingsError, load
+from crm.daemon.methods.change_lock import GOING_ON, ChangeLock
 from crm.daemon.methods.members import NEXT, MemberMethods, config, next_file, replace_file
-from crm.daemon.methods.turn import GOING_ON, Turn
-from crm.daemon.node import Node
-from crm.daemon.settings import SettingsError, load
+from crm.daemon.node.assembly import Node
 
 HEARD_S: Final = 10.0
 """Time for every member to be heard over the new links."""
@@ -41,7 +41,7 @@ GIVEN: Final = "given.toml"
 class TimingMethods(MemberMethods):
     """Implements the API's `settings.reload`, and the requests between members that it needs."""
 
-    def __init__(self, node: Node, turn: Turn) -> None:
+    def __init__(self, node: Node, turn: ChangeLock) -> None:
         super().__init__(node, turn)
         self.handle("settings.prepare", self.prepare)
         self.handle("settings.place", self.place)

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from crm.policy.decision_limit import MAX_ROUNDS
 from crm.policy.model import Assignment, Bundle, ClusterState, Primitive, Replica, Role
-from crm.policy.rounds import MAX_ROUNDS
 
 RECHECK_S: Final = 10
 """When the DC decides again in a rollout that needs more rounds than one event gets."""

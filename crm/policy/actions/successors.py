@@ -7,18 +7,18 @@ the new one would find the service of the old one just before it stops.
 A resource is new while it has no history, not even an empty one. So its probes wait, too, and it stays new in later
 decisions. Resources that the cluster already knows do not wait.
 
-`crm.policy.namesakes` handles a removed resource that stays active.
+`crm.policy.renamed_services` handles a removed resource that stays active.
 """
 
 from __future__ import annotations
 
-from crm.cib.empty_histories import IF_ACTIVE
+from crm.cib.records.empty_histories import IF_ACTIVE
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.remote import is_probed_first
 from crm.policy.history.fencing import container_of
 from crm.policy.model import Primitive
-from crm.policy.namesakes import is_leaving, renamed, services_of
+from crm.policy.renamed_services import is_leaving, renamed, services_of
 from crm.policy.values import base_name
 
 

@@ -3,7 +3,7 @@
 Pacemaker's DC lets running operations end before it decides again. Vigil's DC also decides while they run: after a
 change of the view, and during a slow stop. The history then shows a role that the resource is leaving, or has not
 reached yet. So the graph contains the running operation again, and orderings make other actions wait for it. The DC
-does not order it a second time (`crm.controller.dispatch`).
+does not order it a second time (`crm.core.controller.dispatch`).
 """
 
 from __future__ import annotations

@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from agents.known import row
-from agents.routing.model import CONNECTED
+from agents.common.formats.routing_attributes import CONNECTED
+from agents.common.known_agents import row
 from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.values import parse_integer
 

@@ -5,7 +5,7 @@ that follow from the structure of resources (`implicit`). Then it assigns the to
 To assign one, others may have to be assigned first. Each module handles one kind of resource (`primitive`, `group`,
 `clone`, `bundle`) or one task (`colocate`: the effect of a colocation on its dependent; `gather`: the preferences of
 dependents; `choice`: the choice of a node; `instances`, `promotion`: the nodes and roles of instances; `utilization`,
-`incumbents`: capacity). They share their data in a `Run`.
+`running_first`: capacity). They share their data in a `Run`.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
 
-from crm.policy.assign import incumbents
+from crm.policy.assign import running_first
 from crm.policy.assign.bundle import assign_bundle
 from crm.policy.assign.clone import assign_clone
 from crm.policy.assign.criteria import apply_criteria
 from crm.policy.assign.group import assign_group
 from crm.policy.assign.implicit import add_implicit_constraints
+from crm.policy.assign.neutral_resources import NeutralResources
 from crm.policy.assign.order import sort_resources
 from crm.policy.assign.primitive import assign_primitive
-from crm.policy.assign.quiet import Quiet
 from crm.policy.assign.state import Run
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.model import Assignment, ClusterState, Kind, NodeKind, Primitive
@@ -74,21 +74,21 @@ def assign(
 def _sparing_incumbents(begin: Callable[[], Run]) -> Run:
     """Return a complete assignment. It has reservations for running services if these save some of them."""
     run = _completed(begin(), reserving=False)
-    if run.crowded and (stopped := incumbents.stopped(run)):
+    if run.crowded and (stopped := running_first.stopped(run)):
         again = _completed(begin(), reserving=True)
-        return again if incumbents.stopped(again) < stopped else run
+        return again if running_first.stopped(again) < stopped else run
     return run
 
 
 def _completed(run: Run, *, reserving: bool) -> Run:
-    """Carry out all steps of an assignment. `reserving`: running services keep their capacity (`incumbents`)."""
+    """Carry out all steps of an assignment. `reserving`: running services keep their capacity (`running_first`)."""
     apply_criteria(run)
     add_implicit_constraints(run)
     if run.strategy != "default":
         run.result.resource_order = sort_resources(run)
-        incumbents.reserve_unmanaged(run)
+        running_first.reserve_unmanaged(run)
     _remember_candidates(run)
-    run.quiet = Quiet(run)
+    run.quiet = NeutralResources(run)
     _assign_all(run, reserving)
     return run
 
@@ -116,7 +116,7 @@ def _assign_all(run: Run, reserving: bool) -> None:
     for _, equals in groupby(run.result.resource_order, key=lambda rsc: rsc.priority):
         tops = [rsc for rsc in equals if not (isinstance(rsc, Primitive) and rsc.is_connection)]
         if reserving:
-            incumbents.reserve(run, tops)
+            running_first.reserve(run, tops)
         for rsc in tops:
             run.assign(rsc)
     lines += capacity_lines("Remaining", shown, run.capacity)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import failure_times
+from crm.cib.records import failure_times
 from crm.policy.model import Cause, Kind, Node, Primitive
 
 if TYPE_CHECKING:

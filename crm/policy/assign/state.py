@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from crm.policy.assign.effective import EffectiveColocations
-from crm.policy.assign.quiet import Quiet
-from crm.policy.assign.uniform import Uniform
+from crm.policy.assign.equal_scores import EqualScores
+from crm.policy.assign.neutral_resources import NeutralResources
 from crm.policy.constraints.model import Colocation, Location, Locations
 from crm.policy.model import (
     INFINITY,
@@ -115,16 +115,16 @@ class Run:
         self.settled = [False] * count
         self.following: set[Resource] = set()  # mirrors that have begun to assign what they follow
         self.busy = [False] * count  # being assigned further up the stack
-        self.quiet: Quiet | None = None  # set as soon as only the assignment itself still changes the tables
-        self.uniform = Uniform(self)
+        self.quiet: NeutralResources | None = None  # set as soon as only the assignment itself still changes the tables
+        self.uniform = EqualScores(self)
         self.gathering = bytearray(count)  # on the current path of gathering (spec: Gathering)
         self.counts: dict[Resource, dict[Node, int]] = {}  # instances of a collective on a node
         self.over_threshold: dict[Resource, list[Node]] = {}  # where failures ban a leaf (spec: Failure threshold)
         self.unpaired: dict[Resource, Colocation] = {}  # instances for which an interleaved primary has no partner
-        self.overload: dict[Node, dict[str, int]] = {}  # see `incumbents.reserve_unmanaged`
+        self.overload: dict[Node, dict[str, int]] = {}  # see `running_first.reserve_unmanaged`
         self.assigned_count = [0] * len(state.nodes)  # leaves put on a node so far
         self.capacity: list[dict[str, int]] = [dict(node.utilization) for node in state.nodes]
-        self.reserved: dict[Primitive, Node] = {}  # already taken from `capacity`; see `incumbents`
+        self.reserved: dict[Primitive, Node] = {}  # already taken from `capacity`; see `running_first`
         self.crowded = False  # a running leaf was banned from a node for lack of capacity
         self.available = [result.available(node) for node in state.nodes]
         self.all_available = all(self.available)

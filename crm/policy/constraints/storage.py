@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from agents import known
+from agents.common import known_agents
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Clone, Kind, Resource, Role
 from crm.policy.needs import OPTION, is_storage
@@ -38,7 +38,7 @@ def followers(colocations: Iterable[Colocation]) -> Iterator[tuple[Resource, Col
 
 def _is_ours(service: Resource) -> bool:
     """Return whether a service has needs, or is a guest of `crm protect`. Others are placed as by Pacemaker."""
-    guests = (leaf.provider == "vigil" and known.row(leaf.type).manager for leaf in service.leaves())
+    guests = (leaf.provider == "vigil" and known_agents.row(leaf.type).manager for leaf in service.leaves())
     return truthy(service.meta.get(OPTION)) or any(guests)
 
 

@@ -5,7 +5,7 @@ them by resource name, once for each node. The instances of an anonymous clone s
 any instance number. A failure that blocks the resource never expires.
 
 By default the failures of a resource on a node expire together, after the last one. With `failure-expiry=each`, only
-those within `failure-timeout` count (`crm.cib.failure_times`).
+those within `failure-timeout` count (`crm.cib.records.failure_times`).
 
 Spec: Fail counts.
 """
@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import failure_times
+from crm.cib.records import failure_times
 from crm.policy.model import INFINITY
 from crm.policy.values import add_scores, base_name, parse_integer, parse_score
 

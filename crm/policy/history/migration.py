@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from crm.cib.history import DONE, PENDING, compare, sorted_entries
-from crm.cib.looks import OCCASION, SOURCE_CHECK
+from crm.cib.records.reprobes import OCCASION, SOURCE_CHECK
 from crm.cib.xml import ORIGIN
 from crm.policy.history.activity import add_active_node
 from crm.policy.model import HistoryEntry, Node, NodeKind, Primitive, Role

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.history import NOT_INSTALLED
-from crm.policy.history.excuses import is_failed_check
+from crm.policy.history.dependency_outages import is_failed_check
 from crm.policy.model import HistoryEntry, NodeKind, OnFail, Role
 from crm.policy.values import parse_integer
 

@@ -1,6 +1,6 @@
 """Finds the state of a resource on a node from its whole history.
 
-A live migration may have moved a resource to a node that has sent no status since (`crm.cib.live_migrations`). If the
+A live migration may have moved a resource to a node that has sent no status since (`crm.cib.records.live_migrations`). If the
 node can be reached, the resource is probed there. Otherwise, the resource counts as active there, so that it starts on
 no other node.
 
@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING
 
 from crm.cib import connections
 from crm.cib.history import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
-from crm.cib.live_migrations import SOURCE
+from crm.cib.records.live_migrations import SOURCE
 from crm.cib.states import State, last_known_state, state_of
 from crm.policy.history.activity import add_active_node
 from crm.policy.history.bans import ban

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from lxml.etree import XPath
 
 from crm.cib.history import read_entry
-from crm.cib.live_migrations import SOURCE, is_sending
+from crm.cib.records.live_migrations import SOURCE, is_sending
 from crm.cib.states import State, state_of
 from crm.policy.history.failcounts import FailCounts
 from crm.policy.model import ForceStop, HistoryEntry, Node, Primitive, Resource
@@ -109,7 +109,7 @@ class Reader:
 
     def may_have_arrived(self, history: _Element) -> bool:
         """Return whether a live migration may have moved the resource to a node that has sent no status since
-        (`crm.cib.live_migrations`).
+        (`crm.cib.records.live_migrations`).
 
         A lost source may have finished the migration. If the source is online and has not finished, the resource is
         still there.

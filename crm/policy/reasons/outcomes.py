@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from agents.exit_codes import TEXTS
+from agents.common.exit_codes import TEXTS
 
 _EXIT: Final = TEXTS | {9: "promoted and failed", 191: "promoted and degraded"}
 """Words for the OCF exit codes. Sentences have them in parentheses, so they need none of their own."""

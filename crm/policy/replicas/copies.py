@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
-from agents.known import METER, VOLUME, resource_of
+from agents.common.known_agents import METER, VOLUME, resource_of
 from crm.cib.settings import Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.replicas import drbd_bans, drbd_states, folders, keepers, records

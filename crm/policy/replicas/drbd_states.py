@@ -1,6 +1,6 @@
 """Condenses what DRBD says about one node's copy into a word, and says what that word means for a standby.
 
-Each member keeps the word in the node attribute `drbd-RSC` (`crm.daemon.drbd_watch`). A change of an attribute makes
+Each member keeps the word in the node attribute `drbd-RSC` (`crm.daemon.observers.drbd_watch`). A change of an attribute makes
 the cluster decide again, so the words are coarse, and a healthy copy has the same word in both roles.
 """
 
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from agents.drbd_events import Events
+from agents.common.linux.drbd_events import Events
 from crm.policy.replicas.records import Progress, Reading
 
 ATTRIBUTE: Final = "drbd-"

@@ -8,7 +8,16 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from agents.folders.words import CONDITION, LACKING, LOSS, MEANINGS, STORES, WITHHELD, Condition, Loss
+from agents.common.formats.mirror_attributes import (
+    CONDITION,
+    LACKING,
+    LOSS,
+    MEANINGS,
+    STORES,
+    WITHHELD,
+    Condition,
+    Loss,
+)
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.replicas.keepers import record_of

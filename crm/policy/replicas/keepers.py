@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from agents.replicated.record import (
+from agents.common.formats.replication_record import (
     HELD,
     LOWERED,
     MEANINGS,
@@ -19,7 +19,7 @@ from agents.replicated.record import (
     TAKE_OVER,
     UNSYNCED,
     Condition,
-    Record,
+    ReplicationRecord,
     parse,
 )
 from crm.cib.settings import Reader
@@ -30,7 +30,7 @@ from crm.policy.replicas.records import MEASURED, Progress, Reading
 STARVED: Final = "with replication=strict, it acknowledges no write until a standby is back"
 
 
-def record_of(state: ClusterState, name: str) -> Record | None:
+def record_of(state: ClusterState, name: str) -> ReplicationRecord | None:
     """Return the record of the primitive with this id."""
     text = Reader(state.cib, state.now).option(PROPERTY.format(name)).given
     return None if text is None else parse(text)
@@ -86,7 +86,7 @@ def dropped(state: ClusterState, name: str, primaries: Collection[Node]) -> list
     return [node for node in unnamed if TAKE_OVER.format(name) not in node.attributes]
 
 
-def _can_succeed(record: Record, node: Node) -> bool:
+def _can_succeed(record: ReplicationRecord, node: Node) -> bool:
     """Return whether the record lets a copy be promoted without the help of the last primary."""
     return node.name == record.primary or (node.name in record.standbys and record.slack < len(record.standbys))
 

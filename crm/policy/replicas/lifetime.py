@@ -5,7 +5,7 @@ changed at the removal, because the last demotion still stores it. And to delete
 its notes, and a saved file may bring it back. So the change that creates the resource again makes the record void.
 Each client does that by a request to a daemon, which adds the step. So members of every version apply the same change.
 
-- The record of a database gets a mark. Its agent then examines all copies (`agents.replicated.void`).
+- The record of a database gets a mark. Its agent then examines all copies (`agents.keeper.stale_record`).
 - Folders get a record that names nobody, and outranks all notes. A person chooses the source, as at the set-up.
 
 A resource that is renamed in one change has no gap, and takes its record along.
@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from agents import known
-from agents.replicated.record import DOUBTFUL, PROPERTY, PROPERTY_SET, VOID, Record, parse
+from agents.common import known_agents
+from agents.common.formats.replication_record import DOUBTFUL, PROPERTY, PROPERTY_SET, VOID, ReplicationRecord, parse
 from crm.cib import difference, operations, xml
 from crm.cib.operations import Kind, Operation
 from crm.cib.settings import Reader
@@ -32,10 +32,10 @@ if TYPE_CHECKING:
 
 _DATA: Final = {
     row.name: claim.parameters[0]
-    for row in known.ROWS.values()
-    if row.replication in (known.Replication.KEEPER, known.Replication.FOLDERS)
+    for row in known_agents.ROWS.values()
+    if row.replication in (known_agents.Replication.KEEPER, known_agents.Replication.FOLDERS)
     for claim in row.claims
-    if claim.kind in (known.Kind.DATA_FOLDER, known.Kind.MIRRORED_FOLDER)
+    if claim.kind in (known_agents.Kind.DATA_FOLDER, known_agents.Kind.MIRRORED_FOLDER)
 }
 """The agents with a record, and the parameter that says where their data are."""
 _TYPES: Final = tuple(agent.rpartition(":")[2] for agent in _DATA)
@@ -64,7 +64,7 @@ def with_void_records(document: _Element, operation: Operation, now_s: int) -> O
             text = _text(document, former)
         elif agent == FOLDERS:
             eras = (each.era + 1 for cib in (document, after) if (each := parse(_text(cib, name))))
-            text = f"{Record('', max([now_s, *eras]), 1, '', (), synchronous=False).text()} {VOID}"
+            text = f"{ReplicationRecord('', max([now_s, *eras]), 1, '', (), synchronous=False).text()} {VOID}"
         else:
             # An earlier version does not know VOID. With DOUBTFUL, it at least hears all copies.
             record = parse(_text(document, name)) or parse(_text(after, name))

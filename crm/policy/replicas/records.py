@@ -17,26 +17,26 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from agents import known
-from agents.known import Replication
+from agents.common import known_agents
+from agents.common.known_agents import Replication
 from crm.policy.values import parse_integer, parse_score
 
-PGSQL: Final = known.PGSQL.name
-POSTGRESQL: Final = known.POSTGRESQL.name
-OWN_MARIADB: Final = known.MARIADB.name
-KEEPERS: Final = known.replicating(Replication.KEEPER)
+PGSQL: Final = known_agents.PGSQL.name
+POSTGRESQL: Final = known_agents.POSTGRESQL.name
+OWN_MARIADB: Final = known_agents.MARIADB.name
+KEEPERS: Final = known_agents.replicating(Replication.KEEPER)
 """Agents for databases that keep a record of the entitled copies."""
-FOLDERS: Final = known.FOLDERS.name
-PGSQLMS: Final = known.PGSQLMS.name
-DRBD: Final = known.DRBD.name
-REDIS: Final = known.REDIS.name
-MARIADB: Final = known.HEARTBEAT_MARIADB.name
-SILENT: Final = frozenset(known.replicating(Replication.MEASURED))
+FOLDERS: Final = known_agents.FOLDERS.name
+PGSQLMS: Final = known_agents.PGSQLMS.name
+DRBD: Final = known_agents.DRBD.name
+REDIS: Final = known_agents.REDIS.name
+MARIADB: Final = known_agents.HEARTBEAT_MARIADB.name
+SILENT: Final = frozenset(known_agents.replicating(Replication.MEASURED))
 """Agents that record nothing about their standbys."""
-SCORING: Final = frozenset(known.replicating(*Replication)) - SILENT
+SCORING: Final = frozenset(known_agents.replicating(*Replication)) - SILENT
 """Agents whose promotion scores follow the state of the data."""
-DATABASES: Final = frozenset(known.replicating(Replication.KEEPER, Replication.SCORED, Replication.MEASURED))
-METER: Final = known.METER.name
+DATABASES: Final = frozenset(known_agents.replicating(Replication.KEEPER, Replication.SCORED, Replication.MEASURED))
+METER: Final = known_agents.METER.name
 """The agent that measures the delay for them."""
 
 MEASURED: Final = "replication-"

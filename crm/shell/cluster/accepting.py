@@ -29,8 +29,8 @@ def accept(
     lasting: Annotated[str, typer.Option("--for", metavar="TIME", help="End it after this time (2h, 7d).")] = "",
 ) -> None:
     """Accept one finding: it stays visible, but neither spoils the health nor sends alerts. Without one, list them."""
-    from crm import releases
-    from crm.commands.findings import Accept
+    from crm.admin.commands.findings import Accept
+    from crm.config import releases
     from crm.shell.changes import carry_out
 
     shell = shell_of(context)
@@ -52,7 +52,7 @@ def accept(
 @app.command()
 def unaccept(context: typer.Context, words: Words = None) -> None:
     """Let an accepted finding count again."""
-    from crm.commands.findings import Unaccept
+    from crm.admin.commands.findings import Unaccept
     from crm.shell.changes import carry_out
 
     shell = shell_of(context)
@@ -69,7 +69,7 @@ def _faults(shell: Shell) -> dict[str, Finding]:
 
 
 def _accepted(shell: Shell) -> dict[str, None]:
-    from crm.cib import acceptances
+    from crm.cib.records import acceptances
 
     return dict.fromkeys(acceptances.read(shell.live.query_cib(), int(time.time())))
 

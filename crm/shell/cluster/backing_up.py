@@ -109,13 +109,12 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
 
 def _availability(shell: Shell, state_dir: Path, *, running: bool) -> str:
     """Return the availability record in its stored form. The rest of a backup is worth having without it."""
-    from crm.api.errors import ApiError
-    from crm.availability import record
-    from crm.verbs import availability
+    from agents.common.ipc.errors import ApiError
+    from crm.health.availability import record, report
 
     stored = [str(each) for each in state_dir.glob(record.FOLDER)]
     try:
-        known = availability.of_cluster(shell.live) if running else availability.of_files(stored)
+        known = report.of_cluster(shell.live) if running else report.of_files(stored)
     except ApiError as error:
         shell.warn(f"the backup lacks the availability record: {error.message}")
         return ""
@@ -124,7 +123,7 @@ def _availability(shell: Shell, state_dir: Path, *, running: bool) -> str:
 
 def _availability_files(document: dict[str, Any], state_dir: Path) -> list[setup.File]:
     """Return the files of the availability record. A day that this machine has already keeps what it knows."""
-    from crm.availability import record
+    from crm.health.availability import record
     from crm.shell.cluster import setup
 
     files = []
@@ -137,7 +136,7 @@ def _availability_files(document: dict[str, Any], state_dir: Path) -> list[setup
 
 def _stored_cib(folder: Path) -> etree._Element:
     """Return the newest undamaged CIB on this node's disk. Raise ShellError if there is none."""
-    from crm.cib.store import CibStore
+    from crm.cib.replication.store import CibStore
 
     store = CibStore(folder)
     versions = store.history() if folder.is_dir() else []
@@ -192,7 +191,8 @@ def restore(
 
 def _accepted_certificates(cib: str) -> list[str]:
     """Return lines about the certificates in a backup. It cannot know which of them were revoked later."""
-    from crm.cib import certificates, xml
+    from crm.cib import xml
+    from crm.cib.records import certificates
 
     today = time.strftime("%Y-%m-%d", time.gmtime())
     valid = [each for each in certificates.listed(xml.parse(cib)) if each.until >= today]
@@ -230,8 +230,8 @@ def _as_here(document: dict[str, Any], this: str, moved: Sequence[str]) -> Confi
 def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.File]:
     """Return all files of this node. Raise ShellError if the node already has a cluster's configuration."""
     from crm import config as configuration
+    from crm.admin.verbs.replicas.databases import doubted
     from crm.shell.cluster import setup
-    from crm.verbs.databases import doubted
 
     cib = made.state_dir / "cib" / "cib.xml"
     if cib.exists():

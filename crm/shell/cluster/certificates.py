@@ -8,12 +8,12 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from crm.cib import certificates
+from crm.admin.verbs.target import edit
 from crm.cib.acl import UNRESTRICTED
+from crm.cib.records import certificates
 from crm.shell.cluster.level import CONFIG, app
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs.target import edit
 
 DEFAULT_DAYS: Final = 365
 
@@ -85,8 +85,8 @@ def _make(shell: Shell, name: str, output: Path, days: int, config: str) -> None
     from cryptography.hazmat.primitives import hashes
 
     from crm import config as configuration
-    from crm import credentials
-    from crm.certificates import END, Role
+    from crm.config import credentials
+    from crm.config.certificates import END, Role
 
     shell.need_node("cluster certificate USER")
     if days and name in UNRESTRICTED:

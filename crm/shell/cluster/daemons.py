@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from crm.api.errors import ApiError
-from crm.node_checks.processes import by_name, is_daemon, lack_vigild
+from agents.common.ipc.errors import ApiError
+from crm.health.self_check.processes import by_name, is_daemon, lack_vigild
 from crm.shell.cluster import service
 from crm.shell.session import LiveSession, ShellError
 
@@ -28,7 +28,7 @@ POLL_S: Final = 0.05
 
 def bring_up(shell: Shell, config: str) -> None:
     """Start the daemons, and return when they answer. Raise ShellError with the end of their log if they do not."""
-    from crm.node_checks import usable
+    from crm.health.self_check import usable
 
     if problems := usable.problems(load(config)):
         raise ShellError("the daemons of this node cannot start", tuple(problems))

@@ -1,6 +1,6 @@
 """Test the network between this node and the others for `crm cluster doctor`, and say how to fix its problems.
 
-`messaging.doctor` tries unicast, multicast, broadcast and TCP on every link in both directions. The daemons do this
+`messaging.links.doctor` tries unicast, multicast, broadcast and TCP on every link in both directions. The daemons do this
 while they run. Otherwise this command opens a session of its own. This module turns the findings into one table for
 each link, and one sentence with the remedy for each finding that needs action.
 """
@@ -42,9 +42,9 @@ def alone(config: str, seconds: float, say: Callable[[str], None]) -> dict[str, 
     Raise ShellError if the network cannot be tested.
     """
     from crm import config as configuration
-    from messaging import doctor
     from messaging.config import from_document
     from messaging.errors import SetupError
+    from messaging.links import doctor
 
     heard: set[str] = set()
 

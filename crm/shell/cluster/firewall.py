@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from agents.conditions.port_probe import Answer, knock, opening_commands
+from agents.checks.port_probe import Answer, knock, opening_commands
 from crm.config import ports
 from crm.config.model import ABSENT, Config, Endpoint
 from crm.shell.session import ShellError
@@ -94,8 +94,8 @@ def warn_of_unheard(shell: Shell, config: Config, trials: Sequence[Trial]) -> No
 
     Only that reveals UDP that a running member drops, and this machine's own firewall.
     """
-    from crm.api.errors import ApiError
-    from crm.verbs import catching_up
+    from agents.common.ipc.errors import ApiError
+    from crm.admin.verbs.replicas import catching_up
 
     running = {each.node for each in trials if each.tcp is Answer.LISTENS}
 

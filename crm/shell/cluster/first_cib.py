@@ -6,8 +6,8 @@ import shutil
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from crm.cib import first
-from crm.cib.store import CibStore
+from crm.cib.replication import initial
+from crm.cib.replication.store import CibStore
 
 if TYPE_CHECKING:
     from crm.config import Config
@@ -24,7 +24,7 @@ def written(config: Config, then: Callable[[], None] | None) -> Callable[[], Non
 
     def write() -> None:
         try:
-            first.save(CibStore(folder), config.cluster_name)
+            initial.save(CibStore(folder), config.cluster_name)
             if then is not None:
                 then()
         except BaseException:

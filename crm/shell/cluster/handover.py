@@ -37,7 +37,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
-from crm.certificates import BEGIN, Authority, Credentials, Role
+from crm.config.certificates import BEGIN, Authority, Credentials, Role
 from crm.config.ports import Port
 from crm.shell.cluster import firewall
 from crm.shell.session import ShellError

@@ -7,23 +7,21 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from agents.conditions.check import Topic
-from agents.conditions.obstacle import Obstacle, Unmet, told_apart
-from crm.api.errors import PERMISSION_DENIED, ApiError
+from agents.checks.check import Topic
+from agents.checks.problem import HostProblem, Unmet, told_apart
+from agents.common.ipc.errors import PERMISSION_DENIED, ApiError
 from crm.health.codes import Code
 from crm.health.finding import Finding, Verdict
 from crm.health.row import Heading, Level
-from crm.node_checks import own_conditions
+from crm.health.self_check import own_conditions
+from crm.health.status import conditions
+from crm.health.status.assessment import assessed
+from crm.health.status.model import ClusterStatus
+from crm.health.status.read import read
+from crm.health.status.steps import CHECK_FENCING
 from crm.shell.cluster.level import program
 from crm.shell.shell import Shell
-from crm.verbs.status import conditions
-from crm.verbs.status.assessment import assessed
-from crm.verbs.status.model import ClusterStatus
-from crm.verbs.status.read import read
-from crm.verbs.status.steps import (
-    CHECK_FENCING,
-)
-from messaging.silent_links import silent_links
+from messaging.links.silent_links import silent_links
 
 _REST: Final = "nothing in the way"
 _FILES: Final = "files of this node"
@@ -39,10 +37,10 @@ def examine(shell: Shell) -> Verdict:
     about = shell.live.overview()
     if "silent_links" not in about and about.get("view"):  # The daemon has an earlier version.
         about["silent_links"] = silent_links(shell.live.call("messaging.query", name="links"))
-    known: list[Obstacle] = []
+    known: list[HostProblem] = []
     for node, rows in () if shell.host else about.get("conditions", {}).items():
         renewed = (Topic.FENCING, Topic.NODE) if node == about["node"] else (Topic.FENCING,)
-        known += (Obstacle.of(each) for row in rows if row["kind"] in renewed for each in row["obstacles"])
+        known += (HostProblem.of(each) for row in rows if row["kind"] in renewed for each in row["obstacles"])
         rows[:] = [each for each in rows if each["kind"] not in renewed]
     status = read(shell.live.query_cib(), about, int(time.time()))
     own = () if shell.host else _of_this_machine(shell, status, known)
@@ -81,7 +79,7 @@ def _bad(title: str, found: Sequence[Finding]) -> Iterator[str]:
         yield from (f"        {step}" for step in steps)
 
 
-def _of_this_machine(shell: Shell, status: ClusterStatus, known: Sequence[Obstacle]) -> Iterator[Finding]:
+def _of_this_machine(shell: Shell, status: ClusterStatus, known: Sequence[HostProblem]) -> Iterator[Finding]:
     """Yield what a fresh look finds. `known`: the last results of the daemons."""
     found = list(own_conditions.of_node(shell.live.target, shell.run_dir, program()))
     try:

@@ -108,7 +108,7 @@ def init(
 
     If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import firewall, repeated, setup
+    from crm.shell.cluster import firewall, repeated_setup, setup
 
     shell = shell_of(context)
     place = Path(config).absolute()
@@ -133,7 +133,7 @@ def init(
         **{key: value for key, value in (("port", port), ("deadtime_ms", deadtime_ms)) if value is not None},
     )
     running = run_afterwards(shell, config, only_files)
-    if not (force or shell.force) and repeated.is_made(setup.build(wanted), place):
+    if not (force or shell.force) and repeated_setup.is_made(setup.build(wanted), place):
         _say_unchanged(shell, starts=running is not None)
         return
     check_replaceable(config, force=force or shell.force, restarts=running is not None)
@@ -193,7 +193,7 @@ def join(
 
     If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import firewall, repeated, setup
+    from crm.shell.cluster import firewall, repeated_setup, setup
 
     shell = shell_of(context)
     place = Path(to).absolute()
@@ -203,7 +203,7 @@ def join(
     trials: list[firewall.Trial] = []
 
     def write(found: setup.Joining, *more: setup.File) -> Config | None:
-        if not force and repeated.has_joined(found, place):
+        if not force and repeated_setup.has_joined(found, place):
             setup.write_all(more, force=True)
             return None
         if running is not None:
@@ -219,12 +219,12 @@ def join(
             raise ShellError("--token brings the configuration and the keys; leave --config and --key out")
         given = handover.Token.parse(sys.stdin.readline() if token == "-" else token)
         made = None
-        if not repeated.has_used(given, place, node, keys):
+        if not repeated_setup.has_used(given, place, node, keys):
             check_replaceable(to, force=force, restarts=running is not None)
             with handover.received(given) as files, setup.laid_out(files) as (config, key, extra):
                 along = setup.Extra(extra, secret_files.files(files.get("secrets") or {}), files.get("electorate"))
                 found = setup.joining(config, key, node or files["node"], place, keys, along)
-                made = write(found, repeated.receipt(given, place))
+                made = write(found, repeated_setup.receipt(given, place))
     elif config and key:
         check_replaceable(to, force=force, restarts=running is not None)
         made = write(setup.joining(config, key, node, place, keys))
@@ -298,8 +298,8 @@ def in_use(about: Mapping[str, Any], cib: etree._Element) -> str:
 
     `about` is the answer of the API's `status`. A node that has never joined is not in the CIB, and is no reason.
     """
+    from crm.admin.verbs.unmanaged import services_on
     from crm.policy.state import unpack
-    from crm.verbs.hands_off import services_on
 
     here = about["node"]
     members = {each["name"] for each in (about.get("view") or {}).get("members", [])}
@@ -337,7 +337,7 @@ def check(context: typer.Context, config: ConfigPath = CONFIG) -> None:
     """Check this node's configuration file and keys, and say what is wrong."""
     from crm import config as configuration
     from crm.config import hosts
-    from crm.node_checks import usable
+    from crm.health.self_check import usable
 
     problems: list[str] = []
     try:
@@ -372,7 +372,7 @@ def _without_fencing(config: Config) -> list[str]:
     """Return a problem if the CIB on this node's disk disables fencing, but the tie-breaker needs it."""
     from lxml import etree
 
-    from crm.cib import without_fencing
+    from crm.cib.validation import without_fencing
 
     tie_breaker = config.quorum.tie_breaker
     path = config.state_dir / "cib" / "cib.xml"

@@ -17,8 +17,8 @@ def install(
     remove: Annotated[bool, typer.Option("--remove", help="Take them away. Configuration and state stay.")] = False,
 ) -> None:
     """Add the units and links that the packages have. Type it after pip or pipx, also after an upgrade."""
-    from crm.installation import layout, machine
-    from crm.installation.placing import InstallationError
+    from crm.shell.installation import layout, machine
+    from crm.shell.installation.placing import InstallationError
 
     shell, installation = shell_of(context), machine.this_installation()
     if not remove and installation.bin.parent == layout.HOME and machine.is_packaged():

@@ -6,14 +6,14 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.nodes import check_left_nothing
 from crm.cib import connections
+from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import app, program
-from crm.shell.cluster.unfinished import advising
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs.nodes import check_left_nothing
 
 MOVES: Final = "What runs there moves to other nodes."
 Force = Annotated[bool, typer.Option("--force", "-F", help="Do not ask before the node's services move.")]
@@ -106,8 +106,8 @@ def rename(
     force: Force = False,
 ) -> None:
     """Rename a node. Its resources move, it leaves the cluster, and it starts again with its new name."""
+    from crm.admin.verbs import renaming
     from crm.shell import changes
-    from crm.verbs import renaming
 
     shell = shell_of(context)
     _check_known(shell, node)
@@ -145,10 +145,10 @@ def rename(
 
 def _cost(shell: Shell, node: str) -> str:
     """Return what the cluster loses while a node is away. Empty if nothing, or if it is not a member."""
-    from crm.commands.nodes import Leave
-    from crm.commands.review import review
+    from crm.admin.commands.nodes import Leave
+    from crm.admin.verbs.documents import DocumentTarget
+    from crm.forecast.review.command import review
     from crm.shell import changes
-    from crm.verbs.documents import DocumentTarget
 
     if not _is_member(shell, node):
         return ""

@@ -1,7 +1,7 @@
 """Describe votes and quorum for `crm cluster quorum`, now and in assumed situations.
 
 Theory of operation. The standing (votes, rules, which nodes have been seen, whose votes count) comes from the daemon,
-or from a vigil.toml. `messaging.forecast` computes the verdict for each side of an assumed split, with the arithmetic
+or from a vigil.toml. `messaging.quorum.forecast` computes the verdict for each side of an assumed split, with the arithmetic
 of the daemons. The consequences of a verdict depend on two options of the CIB: `no-quorum-policy` and fencing.
 """
 
@@ -14,13 +14,13 @@ from typing import Any, Final
 
 from lxml import etree
 
+from crm.admin.verbs.quorum import policy_of, without_quorum
+from crm.admin.verbs.quorum import standing as votes_of
 from crm.cib.settings import Reader
 from crm.shell.session import ShellError
-from crm.verbs.quorum import policy_of, without_quorum
-from crm.verbs.quorum import standing as votes_of
-from messaging import forecast
-from messaging.forecast import Side, Standing
-from messaging.quorum import CONFIGURED
+from messaging.quorum import forecast
+from messaging.quorum.forecast import Side, Standing
+from messaging.quorum.votes import CONFIGURED
 
 _ON_THE_DISK: Final = {
     "none": "writes to the disk",

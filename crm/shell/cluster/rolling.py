@@ -9,7 +9,7 @@ For each node:
     online    the update's standby ends, the cluster is idle again, and the node's standbys follow
 
 The first problem ends the update and leaves the node in its current state. The progress and the standby are in the
-configuration (`crm.cib.updates`), so they survive every restart, and `--resume` continues on any node. A node is done
+configuration (`crm.cib.records.updates`), so they survive every restart, and `--resume` continues on any node. A node is done
 only if its command has ended without an error.
 """
 
@@ -28,21 +28,21 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.cib import updates
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import edit
+from crm.cib.records import updates
 from crm.shell.cluster import rolling_state
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.cluster.rolling_steps import Progress, Step, ordered, resumed, take
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
-from crm.verbs.target import edit
 
 if TYPE_CHECKING:
     from crm.config import Config
-    from crm.shell.cluster.everywhere import Host
+    from crm.shell.cluster.all_nodes import Host
     from crm.shell.session import LiveSession
-    from messaging.keyring import Keyring
+    from messaging.wire.keyring import Keyring
 
 PROGRESS: Final = "rolling-update.json"
 """File in STATE_DIR in which earlier versions kept the progress."""
@@ -80,7 +80,7 @@ def update(
 
     Stops at the first problem.
     """
-    from crm.shell.cluster import daemons, everywhere
+    from crm.shell.cluster import all_nodes, daemons
 
     shell = shell_of(context)
     force = force or shell.force
@@ -90,7 +90,7 @@ def update(
     here, place = loaded.node.name, loaded.state_dir / PROGRESS
     if not (run or reboot or resume or cancel):
         raise ShellError("expected --run COMMAND, --reboot, or both")
-    named = tuple(dict.fromkeys(host.node for host in everywhere.hosts(config, nodes or (), with_this=True)))
+    named = tuple(dict.fromkeys(host.node for host in all_nodes.hosts(config, nodes or (), with_this=True)))
     if resume or cancel:
         _await_member(shell.live, SETTLE_S)  # A node that has just booted may have an outdated configuration.
     cib = shell.live.query_cib()
@@ -109,9 +109,9 @@ def update(
     else:
         progress = Progress(named, run, reboot)
     progress = ordered(progress, here, held)
-    hosts = {host.node: host for host in everywhere.hosts(config, progress.left, with_this=True)}
+    hosts = {host.node: host for host in all_nodes.hosts(config, progress.left, with_this=True)}
     untouched = progress.left if progress.step is Step.LEAVE else progress.left[1:]
-    if strangers := everywhere.failures([hosts[name] for name in untouched if name != here], "true"):
+    if strangers := all_nodes.failures([hosts[name] for name in untouched if name != here], "true"):
         texts = tuple(f"{node}: {why}" for node, why in strangers.items())
         raise ShellError("the update needs ssh to these nodes, without a password; no node was touched", texts)
     worker = Worker(shell, here, hosts, timeout_s, reboots=progress.reboot, force=force)
@@ -173,8 +173,8 @@ def _cancel(shell: Shell, place: Path, held: Sequence[str], *, exists: bool) -> 
 
 
 def _keys(loaded: Config) -> Keyring:
-    from messaging import keyring
     from messaging.errors import SetupError
+    from messaging.wire import keyring
 
     try:
         return keyring.load(Path(loaded.key_file))
@@ -266,11 +266,11 @@ class Worker:
         self._warned: set[str] = set()
 
     def check(self, node: str) -> None:
-        from crm.commands.costs import Client, Kind, Stance, sentences
-        from crm.commands.nodes import Fence, Leave
-        from crm.commands.review import review
+        from crm.admin.commands.costs import Client, Kind, Stance, sentences
+        from crm.admin.commands.nodes import Fence, Leave
+        from crm.admin.verbs.replicas import catching_up
+        from crm.forecast.review.command import review
         from crm.shell import changes
-        from crm.verbs import catching_up
 
         session = self._shell.live
         self._await_inspections()
@@ -291,7 +291,7 @@ class Worker:
         self._shell.say(f"{node}: moving its services away")
 
     def leave(self, node: str) -> None:
-        from crm.verbs import catching_up
+        from crm.admin.verbs.replicas import catching_up
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         target = self._shell.live.target
@@ -336,7 +336,8 @@ class Worker:
         self._until(lambda: self.incarnation(node) not in (0, before), f"{node} has not come back")
 
     def finish(self, node: str) -> None:
-        from crm.verbs import catching_up, nodes
+        from crm.admin.verbs import nodes
+        from crm.admin.verbs.replicas import catching_up
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         session = self._shell.live
@@ -352,7 +353,7 @@ class Worker:
 
     def adopt(self, node: str) -> None:
         """Replace the standby of an earlier version's update, which ends when the daemons restart."""
-        from crm.verbs import attributes, nodes
+        from crm.admin.verbs import attributes, nodes
 
         target = self._shell.live.target
         if attributes.get(target, attributes.transient(node, "standby")) == "on":
@@ -360,8 +361,8 @@ class Worker:
             nodes.unset_until_restart(target, node, "standby")
 
     def _hold(self, node: str) -> None:
+        from crm.admin.verbs import attributes, nodes
         from crm.policy.values import truthy
-        from crm.verbs import attributes, nodes
 
         target = self._shell.live.target
         edit(target, lambda cib: updates.hold(cib, nodes.node_in(cib, node)), rolling_state.CLIENT)
@@ -381,8 +382,8 @@ class Worker:
     def _troubles(self) -> tuple[str, ...]:
         """Return the obstacles that are left when the cluster has come to rest."""
         from crm.health.row import InUpdate
+        from crm.health.status import updating
         from crm.shell.status import show
-        from crm.verbs.status import updating
 
         session = self._shell.live
         deadline = time.monotonic() + min(SETTLE_S, self._timeout_s)
@@ -395,7 +396,7 @@ class Worker:
 
     def _await_inspections(self) -> None:
         """Wait until the cluster has checked what the update has done to the last node. A slow check is no problem."""
-        from crm.verbs.status import updating
+        from crm.health.status import updating
 
         session = self._shell.live
         if occasion := updates.occasion(session.query_cib()):
@@ -414,7 +415,7 @@ class Worker:
 
     def _await_data(self, obstacle: Callable[[], str], state: str) -> None:
         """Wait until replicated data are ready. `state`: that of the node, for the error."""
-        from crm.verbs import catching_up
+        from crm.admin.verbs.replicas import catching_up
 
         if left := catching_up.wait(obstacle, self._timeout_s, self._shell.say):
             advice = f"An update that has begun goes on with:  {program()} cluster update --resume"
@@ -429,11 +430,11 @@ class Worker:
         return next((int(each["incarnation"]) for each in members if each["name"] == node), 0)
 
     def _sh(self, node: str, command: str) -> subprocess.CompletedProcess[bytes]:
-        from crm.shell.cluster import everywhere
+        from crm.shell.cluster import all_nodes
 
         if node == self._here:
             return subprocess.run(["/bin/sh", "-c", command], capture_output=True, check=False)
-        return everywhere.over_ssh(self._hosts[node], command, limit_s=self._timeout_s)
+        return all_nodes.over_ssh(self._hosts[node], command, limit_s=self._timeout_s)
 
     def _until(self, condition: Callable[[], bool], problem: str, limit_s: int = 0) -> None:
         limit_s = limit_s or self._timeout_s
@@ -443,8 +444,8 @@ class Worker:
 
 def problems(session: LiveSession) -> tuple[str, ...]:
     """Return the reasons not to take a node away now, from the verdict of health."""
+    from crm.health.status import updating
     from crm.shell.status import show
-    from crm.verbs.status import updating
 
     return tuple(dict.fromkeys(each.cause for each in updating.obstacles(show.get(session))))
 

@@ -17,20 +17,20 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import edit
 from crm.api.client import Client
-from crm.api.errors import ApiError
-from crm.cib import updates
-from crm.cib.updates import Update
+from crm.cib.records import updates
+from crm.cib.records.updates import Update
 from crm.shell.cluster.rolling_steps import Progress
 from crm.shell.session import ShellError
-from crm.verbs.target import edit
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
     from lxml.etree import _Element
 
-    from crm.verbs.target import Target
-    from messaging.keyring import Key, Keyring
+    from crm.admin.verbs.target import Target
+    from messaging.wire.keyring import Key, Keyring
 
 CLIENT: Final = "crm cluster update"
 BEAT_S: Final = 2.0

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from crm.cib import certificates, connections
+from crm.admin.verbs.target import edit
+from crm.cib import connections
+from crm.cib.records import certificates
 from crm.shell.cluster.level import app, program
 from crm.shell.shell import shell_of
-from crm.verbs.target import edit
 
 if TYPE_CHECKING:
     from lxml import etree

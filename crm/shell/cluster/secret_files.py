@@ -12,11 +12,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from crm.api.errors import ApiError
-from crm.node_checks.file_rights import SECRETS
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.secrets import referred_to
+from crm.health.self_check.file_rights import SECRETS
 from crm.shell.cluster.setup import File
 from crm.shell.session import ShellError
-from crm.verbs.secrets import referred_to
 
 if TYPE_CHECKING:
     from lxml import etree

@@ -23,11 +23,11 @@ def serve_alone(
 
     Says what each service may lose, and asks once. You confirm that the other nodes are off.
     """
-    from crm.alone import work
-    from crm.shell import working
-    from crm.work.plan import Work
+    from crm.shell import run_workflow
+    from crm.workflows.driver.plan import Work
+    from crm.workflows.serve_alone import work
 
-    class Dialog(working.Dialog):
+    class Dialog(run_workflow.Dialog):
         asks_about_edit = False
 
         def show(self, work: Work, *, changed: bool) -> None:
@@ -37,4 +37,4 @@ def serve_alone(
             if work.questions and not self.shell.confirm(" ".join(work.questions)):
                 raise ShellError("nothing was changed")
 
-    working.carry_out(Dialog(shell_of(context)), partial(work.plan, limit_s=timeout_s), as_json=as_json)
+    run_workflow.carry_out(Dialog(shell_of(context)), partial(work.plan, limit_s=timeout_s), as_json=as_json)

@@ -16,19 +16,19 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from agents.common.linux.atomic_file import sync_folder
+from agents.common.linux.devices import why_unfit
 from crm import config as configuration
 from crm.config import hosts
 from crm.config.ports import link_port
 from crm.shell import textfile
 from crm.shell.session import ShellError
-from messaging import keyring
 from messaging.config import from_document
-from messaging.devices import why_unfit
-from messaging.durable import sync_folder
+from messaging.daemon.persist import STATE_FILE, newcomers_state
 from messaging.errors import SetupError
-from messaging.persist import STATE_FILE, newcomers_state
 from messaging.tiebreak import qdisk
 from messaging.tiebreak.qdisk_blocks import Label
+from messaging.wire import keyring
 
 CONFIG: Final = "/etc/vigil/vigil.toml"
 

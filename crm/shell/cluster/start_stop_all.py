@@ -9,12 +9,12 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
+from crm.admin.verbs import attributes
 from crm.shell.cluster import daemons, service
+from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import program
-from crm.shell.cluster.unfinished import advising
 from crm.shell.session import ShellError
 from crm.shell.shell import wait_idle
-from crm.verbs import attributes
 
 if TYPE_CHECKING:
     from crm.shell.shell import Shell
@@ -30,8 +30,8 @@ def stop(shell: Shell, *, force: bool) -> None:
 
     Raise ShellError if a service does not stop; then all nodes stay.
     """
-    from crm.commands.nodes import Leave
-    from crm.commands.review import review
+    from crm.admin.commands.nodes import Leave
+    from crm.forecast.review.command import review
     from crm.shell import changes
 
     session = shell.live
@@ -58,10 +58,10 @@ def stop(shell: Shell, *, force: bool) -> None:
 
 def _active(shell: Shell) -> list[str]:
     """Return the resources that still run, except unmanaged ones."""
-    from crm.verbs import hands_off, resources
+    from crm.admin.verbs import resources, unmanaged
 
     running = (
-        (node, leaf) for node in resources.state_of(shell.session.target).nodes for leaf in hands_off.services_on(node)
+        (node, leaf) for node in resources.state_of(shell.session.target).nodes for leaf in unmanaged.services_on(node)
     )
     return sorted(
         {
@@ -74,18 +74,18 @@ def _active(shell: Shell) -> list[str]:
 
 def start(shell: Shell, config: str) -> None:
     """Start the daemons of all nodes (the others by ssh). Start the services when all nodes are online."""
-    from crm.commands import outcome
-    from crm.commands.cluster import StartAll
-    from crm.commands.command import ANYBODY
-    from crm.commands.review import review
-    from crm.shell.cluster import everywhere
+    from crm.admin.commands.cluster import StartAll
+    from crm.admin.commands.command import ANYBODY
+    from crm.forecast.review import outcome
+    from crm.forecast.review.command import review
+    from crm.health.status.headline import stopped_service
+    from crm.shell.cluster import all_nodes
     from crm.shell.status import show
-    from crm.verbs.status.headline import stopped_service
 
-    others = everywhere.hosts(config, (), with_this=False)
+    others = all_nodes.hosts(config, (), with_this=False)
     if not daemons.await_answer(shell.live, daemons.running_processes(daemons.run_dir_of(shell, config))):
         daemons.bring_up(shell, config)
-    failed = everywhere.failures(others, f"systemctl start {service.NAME} || {program()} cluster start")
+    failed = all_nodes.failures(others, f"systemctl start {service.NAME} || {program()} cluster start")
     for node, said in failed.items():
         shell.warn(f"{node} could not be started from here: {said}")
     wanted = {host.node for host in others}

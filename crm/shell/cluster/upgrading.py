@@ -33,8 +33,8 @@ def renew_keepers(
     timeout_s: Annotated[int, typer.Option("--timeout", min=0, help="Seconds to wait for each keeper.")] = 120,
 ) -> None:
     """Replace the keepers of databases and folders on this node that are older than Vigil. No service restarts."""
-    from agents.paths import AgentPaths
-    from crm.verbs import keepers
+    from agents.runner.paths import AgentPaths
+    from crm.admin.verbs.replicas import keepers
 
     shell = shell_of(context)
     shell.need_cluster()
@@ -62,7 +62,7 @@ def upgrade_check(
     ] = None,
 ) -> None:
     """Repeat past decisions with the newly installed version, before you start it. Exit code 1: a decision differs."""
-    from crm.rehearsal import replay
+    from crm.forecast.rehearsal import replay
 
     shell = shell_of(context)
     records = replay.Records(_events(shell, tuple(events or ())))

@@ -16,7 +16,7 @@ from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 
 if TYPE_CHECKING:
-    from messaging.forecast import Standing
+    from messaging.quorum.forecast import Standing
 
 AGREED_S: Final = 10.0
 POLL_S: Final = 0.1
@@ -45,9 +45,9 @@ def quorum(
 
     what-if: say what would happen in a failure. unblock: end wait_for_all.
     """
+    from crm.admin.verbs.fence import fencing
+    from crm.admin.verbs.quorum import standing as votes_of
     from crm.shell.cluster import quorum as words
-    from crm.verbs import fencing
-    from crm.verbs.quorum import standing as votes_of
 
     shell = shell_of(context)
     question = words.Question(down, split, seeing, cold)
@@ -88,8 +88,8 @@ def quorum(
 def _standing_of(config: str) -> tuple[Standing, dict[int, str]]:
     """Return the quorum state of a cluster with this configuration and all nodes online, and the names of the nodes."""
     from crm import config as configuration
-    from messaging import forecast
     from messaging.config import from_document
+    from messaging.quorum import forecast
 
     try:
         loaded = from_document(configuration.load(config).to_document())
@@ -105,11 +105,11 @@ def _unblock(shell: Shell) -> list[str]:
     The cluster waits because of `wait_for_all`. It also waits if one half fences nobody because its own network is
     down.
     """
-    from crm.commands.apply import apply
-    from crm.commands.cluster import UnblockQuorum
-    from crm.commands.costs import EVERYTHING
+    from crm.admin.commands.cluster import UnblockQuorum
+    from crm.admin.commands.costs import EVERYTHING
+    from crm.admin.verbs import quorum as votes
+    from crm.forecast.review.apply import apply
     from crm.shell.cluster import quorum as words
-    from crm.verbs import quorum as votes
 
     answer: dict[str, Any] = shell.live.call("messaging.query", name="quorum")
     absent = words.away(answer)

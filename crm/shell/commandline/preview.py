@@ -1,6 +1,6 @@
 """Keep every command from writing under `--preview`.
 
-Theory of operation. A command only runs under `--preview` if `ALLOWED` or a form of `crm.commands` lists it.
+Theory of operation. A command only runs under `--preview` if `ALLOWED` or a form of `crm.admin.commands` lists it.
 Any other command refuses. A listed command may write only through the shell's sessions, which are read-only meanwhile.
 Every command also accepts `--preview` at its end, since some of them would ignore it as an unknown option.
 """
@@ -56,7 +56,7 @@ _WRITES_A_FILE: Final[Mapping[str, Callable[[Mapping[str, Any]], object]]] = {
 
 
 def is_listed(level: str, name: str) -> bool:
-    from crm.commands.catalogue import FORMS  # Only a preview needs all commands.
+    from crm.admin.commands.catalogue import FORMS  # Only a preview needs all commands.
 
     declared = (form.words.split()[:2] for _, form in FORMS if form.previews)
     return name in ALLOWED.get(level, "").split() or [level, name] in declared

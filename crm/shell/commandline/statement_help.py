@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from typer.core import TyperCommand
 
 if TYPE_CHECKING:
-    from crm.manual.sections import Section
+    from crm.admin.manual.sections import Section
 
 PAGE: Final = "reference/configure-language"
 OLDER: Final = {"master": "ms", "collocation": "colocation", "user": "acl_target"}
@@ -26,7 +26,7 @@ class StatementCommand(TyperCommand):
         return section_of(str(self.name)).summary
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        from crm.manual import terminal, topics
+        from crm.admin.manual import terminal, topics
 
         # A reader of one section needs the command that shows another one.
         text = section_of(str(self.name)).body.replace("](#", f"]({PAGE.rpartition('/')[2]}.md#")
@@ -44,6 +44,6 @@ def syntax_of(keyword: str) -> str:
 
 @cache
 def _sections() -> dict[str, Section]:
-    from crm.manual import sections, topics
+    from crm.admin.manual import sections, topics
 
     return {each.heading: each for each in sections.split(PAGE, topics.page_file(PAGE).read_text("utf-8"))}

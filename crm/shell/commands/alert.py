@@ -6,10 +6,10 @@ from typing import Annotated
 
 import typer
 
+from crm.admin.verbs import alerts
 from crm.shell.changes import change
 from crm.shell.commandline.level import make_level
 from crm.shell.shell import shell_of
-from crm.verbs import alerts
 
 app = make_level("alert", "Get a message when a service is down, and when it runs again.")
 

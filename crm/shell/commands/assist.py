@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from crm.editing import assistance
+from crm.admin.editing import assistance
 from crm.shell import changes
 from crm.shell.commandline.level import make_level
 from crm.shell.shell import shell_of

@@ -9,11 +9,11 @@ from typing import Annotated
 
 import typer
 
+from crm.health.availability import report as verbs
+from crm.health.availability.report import months
 from crm.shell.commands.events import moment_ms
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
-from crm.verbs import availability as verbs
-from crm.verbs.availability import months
 
 __all__ = ["app", "availability", "months"]
 

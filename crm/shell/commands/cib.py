@@ -12,15 +12,15 @@ from typing import Annotated, Any, Final
 import typer
 from lxml import etree
 
+from crm.admin.commands.costs import Client, Stance, sentences
+from crm.admin.editing import difference
+from crm.admin.editing.configuration import Configuration
+from crm.admin.editing.rollback import former_nodes, rolled_back
 from crm.api import shadows
 from crm.api.shadows import LIVE
 from crm.cib import xml
-from crm.commands.costs import Client, Stance, sentences
-from crm.commands.review import Review
-from crm.editing import difference
-from crm.editing.configuration import Configuration
-from crm.editing.review import preview
-from crm.editing.rollback import former_nodes, rolled_back
+from crm.forecast.review import preview
+from crm.forecast.review.command import Review
 from crm.shell import changes
 from crm.shell import commit as committing
 from crm.shell.commandline.level import make_level

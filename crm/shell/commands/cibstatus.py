@@ -15,9 +15,9 @@ from typing import Annotated, Final
 import typer
 from lxml import etree
 
+from crm.admin.editing.rollback import with_configuration
 from crm.cib import xml
-from crm.editing.review import preview
-from crm.editing.rollback import with_configuration
+from crm.forecast.review import preview
 from crm.policy import inject
 from crm.shell import textfile
 from crm.shell.commandline.level import make_level

@@ -5,17 +5,14 @@ from __future__ import annotations
 from crm.shell.cluster import init_and_join
 
 # isort: split
-from crm.shell.cluster import running
 
 # isort: split
 from crm.shell.cluster import (
     accepting,
     backing_up,
     certificates,
-    everywhere,
     installing,
     inviting,
-    looking,
     nodes,
     reloading,
     rolling,

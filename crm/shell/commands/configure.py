@@ -15,18 +15,21 @@ from typing import Annotated, Final, TypeVar
 import typer
 from lxml import etree
 
-from agents.secrecy import shown
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from agents.common.secrecy import shown
+from crm.admin.commands.values import SetByPath
+from crm.admin.editing import difference, single_values
+from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode
+from crm.admin.editing.grammar.lexer import XML, Statement, Word, given_word, rejoined
+from crm.admin.editing.grammar.statements import READERS
+from crm.admin.editing.group_members import change_group
+from crm.admin.editing.selection import select
+from crm.admin.verbs import secrets
+from crm.admin.verbs.documents import DocumentTarget
+from crm.admin.verbs.secrecy import Secrets
 from crm.cib import options, ownership, xml
 from crm.cib import schema as schemas
-from crm.commands.values import SetByPath
-from crm.editing import difference, single_values
-from crm.editing.configuration import Configuration, ConfigurationError, Mode
-from crm.editing.grammar.lexer import XML, Statement, Word, given_word, rejoined
-from crm.editing.grammar.statements import READERS
-from crm.editing.group_members import change_group
-from crm.editing.review import preview
-from crm.editing.selection import select
+from crm.forecast.review import preview
 from crm.shell import (
     changes,
     for_programs,
@@ -44,9 +47,6 @@ from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import secrets
-from crm.verbs.documents import DocumentTarget
-from crm.verbs.secrecy import Secrets
 
 app = make_level("configure", "Show and change the configuration.")
 T = TypeVar("T")
@@ -174,7 +174,7 @@ def apply(
 
 def _steps(edited: Configuration) -> list[dict[str, object]]:
     """Return what the cluster does because of an edit."""
-    from crm.commands.review import Review
+    from crm.forecast.review.command import Review
 
     plan = Review(edited.base, edited.root, thorough=True).plan
     return [] if plan is None else [asdict(each) for each in plan.steps]
@@ -509,8 +509,8 @@ def graph(
     ] = None,
 ) -> None:
     """Draw which resources depend on which: as text, for Graphviz, or as a picture."""
-    from crm.editing.review import drawing
-    from crm.editing.review.dependencies import Dependencies
+    from crm.forecast.review import drawing
+    from crm.forecast.review.dependencies import Dependencies
 
     shell = shell_of(context)
     words = words or []
@@ -539,7 +539,7 @@ def graph(
 @app.command()
 def impact(context: typer.Context, name: Annotated[str, typer.Argument(metavar="OBJECT", help="A resource.")]) -> None:
     """Show which resources cannot run when a resource stops, and because of which constraints."""
-    from crm.editing.review.dependencies import Dependencies
+    from crm.forecast.review.dependencies import Dependencies
 
     shell = shell_of(context)
     found = Dependencies(reading.current(shell).root)

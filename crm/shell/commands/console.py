@@ -6,9 +6,9 @@ from typing import Annotated
 
 import typer
 
+from crm.admin.verbs.logins import login_links
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
-from crm.verbs.logins import login_links
 
 app = typer.Typer(add_completion=False)
 

@@ -8,16 +8,16 @@ from typing import Annotated, Any
 
 import typer
 
-from crm.protect.data import replacing, resources, upkeep
-from crm.protect.data.upkeep import Pair
-from crm.protect.service import Phase
+from crm.admin.verbs.replicas.replication import size_text
 from crm.shell import for_programs
 from crm.shell.cluster.links import table
 from crm.shell.commandline.level import make_level
 from crm.shell.for_programs import AsJson
+from crm.shell.run_workflow import Dialog, carry_out
 from crm.shell.shell import shell_of
-from crm.shell.working import Dialog, carry_out
-from crm.verbs.replication import size_text
+from crm.workflows.protect.data import maintenance, replacing, resources
+from crm.workflows.protect.data.maintenance import Pair
+from crm.workflows.protect.service import Phase
 
 app = make_level("data", "Grow, compare and repair the volumes of crm protect --data.")
 
@@ -59,19 +59,19 @@ def grow(
 
     Example: crm data grow gitea 20G
     """
-    carry_out(Dialog(shell_of(context)), partial(upkeep.grow, name=service, size=size), as_json=as_json)
+    carry_out(Dialog(shell_of(context)), partial(maintenance.grow, name=service, size=size), as_json=as_json)
 
 
 @app.command()
 def compare(context: typer.Context, service: Service, as_json: AsJson = False) -> None:
     """Compare each block of both copies. The exit code is 0 only if they are equal."""
-    carry_out(Dialog(shell_of(context)), partial(upkeep.compare, name=service), as_json=as_json)
+    carry_out(Dialog(shell_of(context)), partial(maintenance.compare, name=service), as_json=as_json)
 
 
 @app.command()
 def repair(context: typer.Context, service: Service, as_json: AsJson = False) -> None:
     """Connect both copies again, and send the spare the blocks that differ."""
-    carry_out(Dialog(shell_of(context)), partial(upkeep.repair, name=service), as_json=as_json)
+    carry_out(Dialog(shell_of(context)), partial(maintenance.repair, name=service), as_json=as_json)
 
 
 @app.command()
@@ -82,7 +82,7 @@ def keep(
     as_json: AsJson = False,
 ) -> None:
     """End a split brain. The other node loses its changes."""
-    carry_out(Dialog(shell_of(context)), partial(upkeep.keep, name=service, node=node), as_json=as_json)
+    carry_out(Dialog(shell_of(context)), partial(maintenance.keep, name=service, node=node), as_json=as_json)
 
 
 @app.command()

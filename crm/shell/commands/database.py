@@ -9,19 +9,19 @@ from typing import Annotated, Final
 
 import typer
 
-from crm.commands.values import DeleteValue, SetValue
+from crm.admin.commands.values import DeleteValue, SetValue
+from crm.admin.verbs.replicas import databases
+from crm.admin.verbs.replicas.databases import SETTINGS, Row
+from crm.admin.verbs.replicas.replication import size_text
+from crm.admin.verbs.resources import state_of
 from crm.policy.replicas.copies import Copies
-from crm.shell import working
+from crm.shell import run_workflow
 from crm.shell.changes import carry_out
 from crm.shell.cluster.links import table
 from crm.shell.commandline.level import make_level
 from crm.shell.database_work import Dialog, Order
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import databases
-from crm.verbs.databases import SETTINGS, Row
-from crm.verbs.replication import size_text
-from crm.verbs.resources import state_of
 
 app = make_level("database", "Look after the copies of a PostgreSQL or MariaDB database.")
 
@@ -93,7 +93,7 @@ def copy(
 ) -> None:
     """Replace the data of a standby with a new copy, and wait until it follows."""
     shell = shell_of(context)
-    working.carry_out(Dialog(shell), Order(shell, resource, timeout_s, node).copy)
+    run_workflow.carry_out(Dialog(shell), Order(shell, resource, timeout_s, node).copy)
 
 
 @app.command()
@@ -112,7 +112,7 @@ def restore(
     if cancel == bool(node):
         raise ShellError("expected either a node or --cancel")
     order = Order(shell, resource, timeout_s, node)
-    working.carry_out(Dialog(shell), order.cancel if cancel else order.restore)
+    run_workflow.carry_out(Dialog(shell), order.cancel if cancel else order.restore)
 
 
 @app.command("set")
@@ -157,4 +157,4 @@ def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIM
     servers restart at once.
     """
     shell = shell_of(context)
-    working.carry_out(Dialog(shell), Order(shell, resource, timeout_s).restart)
+    run_workflow.carry_out(Dialog(shell), Order(shell, resource, timeout_s).restart)

@@ -41,14 +41,16 @@ def drill(
 
     Example: crm drill shop
     """
-    from crm.commands.command import Author
-    from crm.drill import course, plan
-    from crm.editing.move_leases import here
+    from crm.admin.commands.command import Author
+    from crm.admin.editing.move_leases import here
+    from crm.workflows.drill import plan, procedure
 
     shell = shell_of(context)
     if shell.pending is not None and shell.pending.changed:
         raise ShellError("this moves the service at once; first commit your edits")
-    times = course.Times(course.STAY_S if stay_s is None else stay_s, course.ANSWER_S if answer_s is None else answer_s)
+    times = procedure.Times(
+        procedure.STAY_S if stay_s is None else stay_s, procedure.ANSWER_S if answer_s is None else answer_s
+    )
     with for_programs.only_json(as_json):
         made = plan.plan(shell.live, resource, nodes or ())
         skipped = [each.sentence(made.subject.name).replace(" was ", " is ", 1) for each in made.untried]
@@ -63,7 +65,7 @@ def drill(
         if as_json:
             for_programs.answer(good=None, service=made.subject.name, home=made.home, **about)
         raise Done
-    result = course.perform(made, shell.live, Author("crm", here()), shell.warn, times)
+    result = procedure.perform(made, shell.live, Author("crm", here()), shell.warn, times)
     if as_json:
         for_programs.answer(**result.to_json(), **about)
     else:

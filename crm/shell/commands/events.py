@@ -14,12 +14,12 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from crm.api.errors import ApiError
-from crm.events import files, follow, select, words
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.nodes import why_unknown
+from crm.admin.verbs.times import past
+from crm.core.events import files, follow, select, words
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs.nodes import why_unknown
-from crm.verbs.times import past
 
 app = typer.Typer(add_completion=False)
 
@@ -142,13 +142,13 @@ def show(
 
 def _parts(shell: Shell, name: str) -> list[str]:
     """Return the ids of what a resource consists of: its members and its parts."""
-    from crm.policy import parts  # The import is slow, and only --about needs it.
+    from crm.policy import service_parts  # The import is slow, and only --about needs it.
 
     try:
         cib = shell.session.query_cib()
     except ApiError:  # The records are also of use while the CIB cannot be read.
         return []
-    return parts.of(cib, name)[1:]
+    return service_parts.of(cib, name)[1:]
 
 
 def _with_parts(shell: Shell, params: dict[str, Any], parts: list[str], answer: dict[str, Any]) -> dict[str, Any]:

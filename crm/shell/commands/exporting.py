@@ -27,7 +27,7 @@ def export(
     """
     from crm import config as configuration
     from crm.cib import xml
-    from crm.shell.exporting import corosync_conf, pacemaker_cib
+    from crm.workflows.migration.exporting import corosync_conf, pacemaker_cib
 
     shell = shell_of(context)
     try:

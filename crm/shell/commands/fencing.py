@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, cast
 
 import typer
 
+from crm.admin.verbs import nodes
+from crm.admin.verbs.documents import FileTarget
+from crm.admin.verbs.fence import fencing as verbs
 from crm.api.client import Client
+from crm.health.status.fence_notices import on_due_in_words
 from crm.shell import for_programs
 from crm.shell.commandline.level import make_level
 from crm.shell.for_programs import AsJson
 from crm.shell.session import FileSession, ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import fencing as verbs
-from crm.verbs import nodes
-from crm.verbs.documents import FileTarget
-from crm.verbs.status.fence_notices import on_due_in_words
 
 if TYPE_CHECKING:
-    from crm.verbs.fencing import NodeReview, Review
-    from crm.verbs.target import Target
+    from crm.admin.verbs.fence.fencing import NodeReview, Review
+    from crm.admin.verbs.target import Target
 
 app = make_level("fencing", "Set up, check and test fencing, and show its history.")
 
@@ -55,8 +55,8 @@ def setup(
 
     Without WAY, it shows what can work here, and asks. For example:  crm fencing setup plug n1=10.0.0.11 n2=10.0.0.12
     """
-    from crm.fence_setup import ways
-    from crm.shell import fencing_setup, working
+    from crm.shell import fencing_setup, run_workflow
+    from crm.workflows.fencing import ways
 
     shell = shell_of(context)
     with for_programs.only_json(as_json):
@@ -72,7 +72,7 @@ def setup(
             timeout_s=timeout_s,
         )
         dialog = fencing_setup.Dialog(shell, fencing_setup.completed(shell, request), test)
-    working.carry_out(dialog, dialog.plan, as_json=as_json)
+    run_workflow.carry_out(dialog, dialog.plan, as_json=as_json)
 
 
 @app.command()
@@ -131,8 +131,8 @@ def test(
     force: Annotated[bool, typer.Option("--force", "-F", help="Do not ask.")] = False,
 ) -> None:
     """Really fence a node, and measure each step: confirmation, recovery of its resources, and the node's return."""
-    from crm.commands.nodes import Fence
-    from crm.commands.review import review
+    from crm.admin.commands.nodes import Fence
+    from crm.forecast.review.command import review
     from crm.shell import changes
 
     shell = shell_of(context)

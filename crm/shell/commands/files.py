@@ -9,15 +9,15 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from crm.admin.verbs.replicas import kept_files
+from crm.admin.verbs.replicas.kept_files import Kept, Mirror, Selection, amount
+from crm.admin.verbs.replicas.replication import size_text
+from crm.admin.verbs.resources import state_of
 from crm.shell.cluster.links import table
 from crm.shell.commandline.level import make_level
 from crm.shell.commands.events import moment_ms
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import kept_files
-from crm.verbs.kept_files import Kept, Mirror, Selection, amount
-from crm.verbs.replication import size_text
-from crm.verbs.resources import state_of
 
 app = make_level("files", "List, restore and discard the files that mirrored folders keep.")
 

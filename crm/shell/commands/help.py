@@ -12,8 +12,8 @@ from typing import Annotated, Final
 
 import typer
 
-from crm.manual import terminal, topics
-from crm.manual.sections import Section
+from crm.admin.manual import terminal, topics
+from crm.admin.manual.sections import Section
 from crm.shell.commandline import replaced_commands, shorthand, tree
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.commandline.statement_help import OLDER
@@ -55,8 +55,8 @@ def _statement_in(words: list[str]) -> list[str]:
     """Return the command for a statement's keyword alone. `node` and `alert` mean the levels of these names."""
     if len(words) != 1 or words[0] in LEVELS or words[0] in OLDER:
         return []
-    from crm.editing.grammar.lexer import XML
-    from crm.editing.grammar.statements import READERS
+    from crm.admin.editing.grammar.lexer import XML
+    from crm.admin.editing.grammar.statements import READERS
 
     return ["configure", *words] if words[0] in (*READERS, XML) else []
 
@@ -96,6 +96,6 @@ def _from_the_manual(question: str, width: int) -> str:
 
 
 def _search(question: str) -> list[Section]:
-    from crm.manual import index, search  # The help of a command needs no stemmer.
+    from crm.admin.manual import index, search  # The help of a command needs no stemmer.
 
     return search.search(index.of_the_manual(), question)

@@ -10,8 +10,8 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from crm.editing import difference
-from crm.editing.configuration import Configuration
+from crm.admin.editing import difference
+from crm.admin.editing.configuration import Configuration
 from crm.shell.commandline.level import make_level
 from crm.shell.commands import events
 from crm.shell.records import event_files, policy_inputs
@@ -244,8 +244,8 @@ def show(context: typer.Context, which: Input, what: Annotated[str, typer.Argume
     shell = shell_of(context)
     cib = policy_inputs.read(shell, which)
     if what == "status":
-        from crm.verbs import overview
-        from crm.verbs.documents import DocumentTarget
+        from crm.admin.verbs import overview
+        from crm.admin.verbs.documents import DocumentTarget
 
         shell.say("\n".join(overview.lines(DocumentTarget(cib, check=False))))
     else:

@@ -11,13 +11,13 @@ from typing import Annotated
 import typer
 
 from crm import config as configuration
-from crm.keepalived.folder import CHANGE_OVER
 from crm.shell.commands.exporting import write as write_files
-from crm.shell.importing import detect, write
-from crm.shell.importing.found import NotUnderstoodError
-from crm.shell.importing.verified import verified
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+from crm.workflows.migration.importing import detect, write
+from crm.workflows.migration.importing.result import NotUnderstoodError
+from crm.workflows.migration.importing.verified import verified
+from crm.workflows.migration.keepalived.folder import CHANGE_OVER
 
 app = typer.Typer(add_completion=False)
 

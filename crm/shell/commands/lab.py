@@ -15,14 +15,14 @@ from typing import Annotated, Any, ParamSpec
 
 import typer
 
-from crm.api.errors import ApiError
-from crm.lab import cluster, layout
-from crm.lab.client import ask
-from crm.lab.configuration import timers_for
-from crm.lab.forgetting import DiskFault
-from crm.lab.layout import Lab, LabError, TieBreaker, Timers
+from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.logins import login_links
 from crm.shell.commandline.help_page import GroupedHelp
-from crm.verbs.logins import login_links
+from crm.shell.lab import cluster, layout
+from crm.shell.lab.client import ask
+from crm.shell.lab.configuration import timers_for
+from crm.shell.lab.layout import Lab, LabError, TieBreaker, Timers
+from crm.shell.lab.volatile_disk import DiskFault
 
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
 P = ParamSpec("P")
@@ -360,7 +360,7 @@ def demo(
     keep: Annotated[bool, typer.Option(help="Leave the lab up at the end.")] = False,
 ) -> None:
     """Run a guided tour: a service survives the failure of its node."""
-    from crm.lab.demo import tour
+    from crm.shell.lab.demo import tour
 
     raise typer.Exit(tour(isolation, keep=keep))
 

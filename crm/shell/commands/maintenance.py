@@ -9,17 +9,17 @@ from typing import Annotated
 
 import typer
 
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.commands.cluster import BeginMaintenance, EndMaintenance
-from crm.commands.review import review
-from crm.editing.review import preview
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.cluster import BeginMaintenance, EndMaintenance
+from crm.admin.verbs import lifecycle, maintenance_check, values
+from crm.forecast.review import preview
+from crm.forecast.review.command import review
 from crm.shell import run_by_hand
 from crm.shell.changes import carry_out
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import lifecycle, maintenance_check, values
 
 app = make_level("maintenance", "Stop managing the cluster, a resource or a node for a time.")
 

@@ -10,29 +10,29 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from lxml import etree
 
-from agents import secrecy
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common import secrecy
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands import nodes as commands
+from crm.admin.commands.costs import EVERYTHING
+from crm.admin.commands.values import DeleteNodeValue, SetNodeValue
+from crm.admin.editing.grammar.words import attribute as pair_text
+from crm.admin.verbs import attributes
+from crm.admin.verbs import nodes as verbs
 from crm.api.node_names import spelled
 from crm.cib import connections, xml
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
-from crm.commands import nodes as commands
-from crm.commands.apply import apply
-from crm.commands.costs import EVERYTHING
-from crm.commands.values import DeleteNodeValue, SetNodeValue
-from crm.editing.grammar.words import attribute as pair_text
+from crm.forecast.review.apply import apply
+from crm.health.status.model import MAKE_SURE
 from crm.shell.changes import carry_out, change, grave
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.shell.value_commands import Values, as_queried, run_attribute
-from crm.verbs import attributes
-from crm.verbs import nodes as verbs
-from crm.verbs.status.model import MAKE_SURE
 
 if TYPE_CHECKING:
-    from crm.verbs.status.model import NodeStatus
+    from crm.health.status.model import NodeStatus
 
 app = make_level("node", "Nodes: standby, maintenance, fencing, attributes.")
 
@@ -118,7 +118,7 @@ def fence(
     force: Force = False,
 ) -> None:
     """Fence a node with its fencing device (reboot, off or on), and wait for the confirmation."""
-    from crm.commands.review import review
+    from crm.forecast.review.command import review
 
     shell = shell_of(context)
     if action not in ("reboot", "off", "on"):

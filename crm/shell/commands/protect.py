@@ -12,9 +12,9 @@ from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 
 if TYPE_CHECKING:
-    from crm.protect.data.wish import DataWish
-    from crm.protect.guests.wish import GuestWish
-    from crm.protect.wish import Wish
+    from crm.workflows.protect.data.request import DataRequest
+    from crm.workflows.protect.guests.request import GuestRequest
+    from crm.workflows.protect.request import ProtectRequest
 
 app = typer.Typer(add_completion=False)
 
@@ -123,20 +123,20 @@ def protect(
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
-    from agents.guests.facts import CONTAINER, MACHINE
-    from crm.protect.data.wish import DataWish
-    from crm.protect.folders.wish import FolderWish
-    from crm.protect.guests.wish import GuestWish
-    from crm.protect.wish import NeedsWish, Wish
+    from agents.services.guests.facts import CONTAINER, MACHINE
+    from crm.workflows.protect.data.request import DataRequest
+    from crm.workflows.protect.folders.request import FolderRequest
+    from crm.workflows.protect.guests.request import GuestRequest
+    from crm.workflows.protect.request import NeedsRequest, ProtectRequest
 
     _refuse(
         (checks and no_check, "--check and --no-check contradict each other"),
         (ip and len(ip) > 1, _TWO_ADDRESSES),
         (sum(map(bool, (units, vm, container))) != 1, "expected either units, or --vm NAME, or --container NAME"),
     )
-    stored = DataWish.of(data or (), data_size, data_device or (), source)
+    stored = DataRequest.of(data or (), data_size, data_device or (), source)
     source = "" if data and not folders else source
-    files = FolderWish.of(folders or (), no_folders or (), exclude or (), reload_on or (), reload_with, source)
+    files = FolderRequest.of(folders or (), no_folders or (), exclude or (), reload_on or (), reload_with, source)
     options = _pairs(publish=publish, volume=volume, env=env)
     _refuse(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
@@ -148,13 +148,13 @@ def protect(
         (live is not None and not vm, "--live and --no-live need --vm"),
         (ip and vm, "a virtual machine sets its own address; expected no --ip"),
     )
-    needed = NeedsWish(*(tuple(each or ()) for each in (needs, restart_with, beside, no_needs)))
+    needed = NeedsRequest(*(tuple(each or ()) for each in (needs, restart_with, beside, no_needs)))
     address, places, agent = ip[0] if ip else "", tuple(nodes or ()), MACHINE if vm else CONTAINER
     wanted = () if no_check else tuple(checks) if checks else None
     wish = (
-        Wish.of(units, address, wanted, name, places, files, needed, test)
+        ProtectRequest.of(units, address, wanted, name, places, files, needed, test)
         if units
-        else GuestWish(agent, vm or container, places, live, address, image, options, needed, wanted)
+        else GuestRequest(agent, vm or container, places, live, address, image, options, needed, wanted)
     )
     _fulfil(context, wish, stored, as_json=as_json, accepted=as_proposed)
 
@@ -170,16 +170,18 @@ def _pairs(**options: _Words) -> tuple[tuple[str, str], ...]:
     return tuple((option, value) for option, values in options.items() for value in values or ())
 
 
-def _fulfil(context: typer.Context, wish: Wish | GuestWish, data: DataWish, *, as_json: bool, accepted: bool) -> None:
-    from crm.protect import proposal
-    from crm.protect.data import taking
-    from crm.protect.wish import Wish
-    from crm.shell.working import Dialog, carry_out
+def _fulfil(
+    context: typer.Context, wish: ProtectRequest | GuestRequest, data: DataRequest, *, as_json: bool, accepted: bool
+) -> None:
+    from crm.shell.run_workflow import Dialog, carry_out
+    from crm.workflows.protect import proposal
+    from crm.workflows.protect.data import adopt
+    from crm.workflows.protect.request import ProtectRequest
 
     plan = (
         partial(proposal.plan, wish=wish, data=data, accepted=accepted)
-        if isinstance(wish, Wish)
-        else partial(taking.plan, wish=wish, data=data)
+        if isinstance(wish, ProtectRequest)
+        else partial(adopt.plan, wish=wish, data=data)
     )
     work = carry_out(Dialog(shell := shell_of(context), "Still unprotected:"), plan, as_json=as_json)
     (shell.warn if as_json else shell.say)(f"To prove the failover by doing it:  crm drill {work.name}")

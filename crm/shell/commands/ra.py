@@ -7,12 +7,12 @@ from typing import Annotated, Final
 
 import typer
 
-from agents.catalog import UnknownUnitsError
-from agents.metadata import AgentMetadata, Parameter
+from agents.runner.catalog import UnknownUnitsError
+from agents.runner.metadata import AgentMetadata, Parameter
 from agents.types import AgentId
-from crm.editing.catalogue import Installed, UnknownAgentError, agent_of
+from crm.admin.editing.catalogue import Installed, UnknownAgentError, agent_of
 from crm.shell.commandline.level import make_level
-from crm.shell.commands import options, workbench
+from crm.shell.commands import agent_tester, options
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 
@@ -145,7 +145,7 @@ def _paragraphs(text: str, indent: str) -> str:
     return "\n\n".join(textwrap.fill(part, 100, initial_indent=indent, subsequent_indent=indent) for part in parts)
 
 
-app.command()(workbench.new)
-app.command()(workbench.lint)
-app.command("test")(workbench.test)
-app.command()(workbench.validate)
+app.command()(agent_tester.new)
+app.command()(agent_tester.lint)
+app.command("test")(agent_tester.test)
+app.command()(agent_tester.validate)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from lxml import etree
 
-    from crm.rehearsal.run import Question
+    from crm.forecast.rehearsal.run import Question
 
 app = typer.Typer(add_completion=False)
 
@@ -41,8 +41,8 @@ def rehearse(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON, with all faults.")] = False,
 ) -> None:
     """Show what each single fault would do to the services. Exit code 1: a service is down, or would be."""
-    from crm.commands.problems import Use, of_configuration
-    from crm.rehearsal.run import rehearse
+    from crm.forecast.rehearsal.run import rehearse
+    from crm.forecast.review.problems import Use, of_configuration
     from crm.shell.pages import rehearsal
     from crm.shell.verification import as_advice
 
@@ -73,7 +73,7 @@ def rehearse(
 
 
 def _question(shell: Shell, cib: etree._Element, *, double: bool) -> Question:
-    from crm.rehearsal.question import of_cluster, of_file, with_deadtime
+    from crm.forecast.rehearsal.inputs import of_cluster, of_file, with_deadtime
 
     if not shell.session.live:
         return of_file(cib, double=double)
@@ -85,9 +85,9 @@ def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
 
     Return a line for each missing agent. The missing agents of other nodes are known from their probes.
     """
-    from agents.hints import package_of
-    from crm.rehearsal import assumed
-    from crm.verbs import agents, nodes
+    from agents.runner.diagnosis.hints import package_of
+    from crm.admin.verbs import agents, nodes
+    from crm.forecast.rehearsal import assumed
 
     missing = agents.absent(cib) if shell.session.live and not shell.host else {}
     if not missing:
@@ -105,8 +105,8 @@ def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
 
 def _with(shell: Shell, cib: etree._Element, path: Path) -> etree._Element:
     """Return the CIB as it would be after `configure load update FILE`."""
-    from crm.editing.configuration import Configuration, Mode
-    from crm.editing.grammar import statements
+    from crm.admin.editing.configuration import Configuration, Mode
+    from crm.admin.editing.grammar import statements
     from crm.shell.commandline.tree import script
 
     configuration = Configuration(cib)

@@ -13,17 +13,23 @@ from typing import Annotated, Final
 
 import typer
 
-from agents.durations import milliseconds
-from crm.api import errors
+from agents.common.durations import milliseconds
+from agents.common.ipc import errors
+from crm.admin.commands import resources as commands
+from crm.admin.commands.command import Edit
+from crm.admin.commands.switchover import LIMIT_S, Switchover
+from crm.admin.commands.values import DeleteValue, SetValue
+from crm.admin.editing import tracing
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs import failures, generated_settings, values
+from crm.admin.verbs import resources as resources_now
+from crm.admin.verbs.constraints import moves
+from crm.admin.verbs.problems import SEVERAL, VerbError
 from crm.api.client import DEFAULT_RUN_DIR, socket_path
 from crm.api.node_names import spelled
 from crm.cib.connections import remote_nodes
-from crm.commands import resources as commands
-from crm.commands.command import Edit
-from crm.commands.switchover import LIMIT_S, Switchover
-from crm.commands.values import DeleteValue, SetValue
-from crm.editing import tracing
-from crm.editing.configuration import Configuration
+from crm.health.status.model import State
+from crm.health.status.services import pieces
 from crm.policy.model import INFINITY, Group
 from crm.policy.values import parse_score, show_score
 from crm.shell import run_tool
@@ -33,11 +39,6 @@ from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.shell.status import lookup
 from crm.shell.value_commands import Values, run_attribute
-from crm.verbs import failures, generated, moves, values
-from crm.verbs import resources as resources_now
-from crm.verbs.problems import SEVERAL, VerbError
-from crm.verbs.status.model import State
-from crm.verbs.status.services import pieces
 
 app = make_level("resource", "Start, stop, move and watch resources.")
 
@@ -181,7 +182,7 @@ def renew_defaults(
     shell = shell_of(context)
     added = carry_out(shell, commands.RenewDefaults(tuple(resources or ())), safe=True)
     for name, options in added.items():
-        shell.say(f"{name}: {' '.join(f'{each}={generated.SERVICE[each]}' for each in options)}")
+        shell.say(f"{name}: {' '.join(f'{each}={generated_settings.SERVICE[each]}' for each in options)}")
     if not added:
         hint = "" if resources else ". For a service that you have written, name it:  crm resource renew-defaults NAME"
         shell.say(f"nothing was changed, because no such meta-attribute is missing{hint}")
@@ -388,7 +389,7 @@ def _in_crmsh_words(shell: Shell, name: str) -> list[str]:
 
 def _listed(shell: Shell) -> list[str]:
     """Return the resources in the format of crm_resource --list."""
-    from crm.verbs import overview
+    from crm.admin.verbs import overview
 
     shown = overview.view(inactive=True)
     return overview.lines(shell.session.target, replace(shown, sections=frozenset({"resources"})))
@@ -447,7 +448,7 @@ def constraints(
     deep: Annotated[bool, typer.Option("--deep", help="Also show the constraints of colocated resources.")] = False,
 ) -> None:
     """Show the constraints that decide where a resource runs: locations, and colocations in both directions."""
-    from crm.verbs import relations
+    from crm.admin.verbs.constraints import relations
 
     shell = shell_of(context)
     state = resources_now.state_of(shell.session.target)
@@ -533,12 +534,12 @@ def failcount(
         raise ShellError(
             f"{action!r} is not known; expected show [NODE], set NODE COUNT [OP [INTERVAL]] or delete [NODE]"
         )
-    from crm.policy import parts
+    from crm.policy import service_parts
     from crm.shell.status import show
 
     current = show.get(shell.session)
     lookup.find_in(current.resources, resource)
-    meant, totals = parts.of(shell.session.query_cib(), resource), Counter[str]()
+    meant, totals = service_parts.of(shell.session.query_cib(), resource), Counter[str]()
     for count in (each for each in current.fail_counts if each.resource in meant):
         totals[count.node] += parse_score(count.count) or 0
     counts = {name: show_score(min(total, INFINITY)) for name, total in totals.items()}

@@ -7,12 +7,12 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from crm.editing.configuration import Mode
+from crm.admin.editing.configuration import Mode
 from crm.shell import wizard
 from crm.shell.commandline.level import make_level
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.wizards import plans, recipes
+from crm.workflows.wizards import plans, recipes
 
 app = make_level("script", "Wizards: set up common services from a few parameters.")
 

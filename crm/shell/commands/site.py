@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from crm.commands.apply import apply
-from crm.commands.cluster import ChangeTicket
+from crm.admin.commands.cluster import ChangeTicket
+from crm.admin.verbs import tickets
+from crm.forecast.review.apply import apply
 from crm.shell import changes
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import tickets
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -57,8 +57,8 @@ def _about(cib: _Element, ticket: tickets.Ticket) -> list[str]:
 
 def _warn_of_users(shell: Shell, name: str) -> None:
     """Warn if services still run that need a ticket which this site no longer holds."""
-    from crm.verbs import ticket_users
-    from crm.verbs.resources import state_in
+    from crm.admin.verbs import ticket_users
+    from crm.admin.verbs.resources import state_in
 
     if warning := ticket_users.warnings(state_in(shell.session.query_cib())).get(name):
         shell.warn(f"warning: {warning}")
@@ -77,7 +77,7 @@ def ticket(
     """
     shell = shell_of(context)
     if action in _CHANGES:
-        from crm.commands.review import review
+        from crm.forecast.review.command import review
 
         command = ChangeTicket(action, name)
         change = review(command, shell.session.target)

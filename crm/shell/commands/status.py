@@ -71,7 +71,7 @@ def status(
 
 def _as_crm_mon(session: Session, words: Sequence[str]) -> None:
     """Print what crm_mon prints with these options. Scripts pass them to `crm status`."""
-    from crm.verbs.documents import FileTarget
+    from crm.admin.verbs.documents import FileTarget
 
     file = {"CIB_file": str(session.target.path)} if isinstance(session.target, FileTarget) else {}
     code = run_tool.run("crm_mon", ["-1", *(_OPTIONS.get(word, word) for word in words)], file)

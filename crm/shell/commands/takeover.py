@@ -30,7 +30,7 @@ KEEPALIVED_CONF: Final = Path("/etc/keepalived/keepalived.conf")
 @contextmanager
 def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
     """Add the command that continues a step to its error message, if it fails or is interrupted."""
-    from agents.host import StepError
+    from agents.runner.host import StepError
 
     command = shlex.join(["crm", "takeover", step, *map(str, options)])
     try:
@@ -137,9 +137,9 @@ def switch(
 @app.command()
 def attach(context: typer.Context, folder: Folder = FOLDER) -> None:
     """On one node: load the configuration, find every service where it ran, and manage it from now on."""
+    from crm.admin.verbs import maintenance
+    from crm.admin.verbs.target import open_target
     from crm.shell.takeover import steps
-    from crm.verbs import maintenance
-    from crm.verbs.target import open_target
 
     shell = shell_of(context)
     options = _given(CONF, None, folder)

@@ -11,12 +11,12 @@ from typing import Annotated, Final
 
 import typer
 
-from crm.editing.configuration import Mode
+from crm.admin.editing.configuration import Mode
 from crm.shell import text_editor, wizard
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.wizards import recipes
+from crm.workflows.wizards import recipes
 
 app = make_level("template", "Fill in wizards with an editor, keep them, apply them.")
 

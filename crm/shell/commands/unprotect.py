@@ -25,7 +25,7 @@ def unprotect(
 
     Its units are enabled on the node where they run. That node keeps the address until its next boot.
     """
-    from crm.protect.data import giving
-    from crm.shell.working import Dialog, carry_out
+    from crm.shell.run_workflow import Dialog, carry_out
+    from crm.workflows.protect.data import release
 
-    carry_out(Dialog(shell_of(context)), partial(giving.plan, name=name), as_json=as_json)
+    carry_out(Dialog(shell_of(context)), partial(release.plan, name=name), as_json=as_json)

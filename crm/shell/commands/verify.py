@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from crm.editing.review import preview
+from crm.forecast.review import preview
 from crm.shell import reading, verification
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError

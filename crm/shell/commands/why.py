@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from crm.editing.grammar.resources import RESOURCE_TAGS
+from crm.admin.editing.grammar.resources import RESOURCE_TAGS
 from crm.shell import for_programs
 from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
@@ -20,7 +20,7 @@ from crm.shell.shell import Shell, shell_of
 if TYPE_CHECKING:
     from lxml import etree
 
-    from crm.why.answer import Answer
+    from crm.forecast.why.answer import Answer
 
 app = typer.Typer(add_completion=False)
 
@@ -44,7 +44,7 @@ def why(
 
     Shows the constraints and failures behind it, and what would change it.
     """
-    from crm.why.answer import Answer, answer
+    from crm.forecast.why.answer import Answer, answer
 
     shell = shell_of(context)
     with for_programs.only_json(as_json):

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, Final
 
-from crm.events.availability import Row, Span, State
-from crm.verbs.availability import Answer as Answer
-from crm.verbs.overview.words import duration
+from crm.admin.verbs.overview.words import duration
+from crm.health.availability.from_events import Row, Span, State
+from crm.health.availability.report import Answer
 
 MARKS: Final = {"DOWN|MONTH|SERVICE|AVAILABLE|OUTAGES|UNKNOWN": "bold", "node|failure|change|other": "yellow"}
 MAX_OUTAGES: Final = 10

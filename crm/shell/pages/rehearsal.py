@@ -6,8 +6,8 @@ import importlib.resources
 from collections.abc import Iterator
 from typing import Final
 
-from crm.rehearsal.outcome import HARMLESS, ORDER, Effect, Outcome
-from crm.rehearsal.run import Rehearsal, Result, beyond_single
+from crm.forecast.rehearsal.outcome import HARMLESS, ORDER, Effect, Outcome
+from crm.forecast.rehearsal.run import Rehearsal, Result, beyond_single
 
 MARKS: Final = {
     "DOWN": "bold red",

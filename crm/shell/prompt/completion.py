@@ -15,17 +15,17 @@ from typing import Any, Final
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion
 from prompt_toolkit.document import Document
 
-from agents.metadata import AgentMetadata
+from agents.common.ipc.errors import ApiError
+from agents.runner.metadata import AgentMetadata
+from crm.admin.editing.catalogue import Catalogue, Installed, UnknownAgentError, agent_of, proposals
+from crm.admin.editing.configuration import Configuration
+from crm.admin.editing.grammar.constraints import ACTIONS, KINDS, ROLES
+from crm.admin.editing.grammar.resources import RESOURCE_TAGS, STANDARDS
+from crm.admin.editing.grammar.rules import BINARY, UNARY
+from crm.admin.editing.grammar.statements import READERS
 from crm.api import shadows
-from crm.api.errors import ApiError
 from crm.cib import options as cib_options
 from crm.cib.values import BOOLEAN, Type
-from crm.editing.catalogue import Catalogue, Installed, UnknownAgentError, agent_of, proposals
-from crm.editing.configuration import Configuration
-from crm.editing.grammar.constraints import ACTIONS, KINDS, ROLES
-from crm.editing.grammar.resources import RESOURCE_TAGS, STANDARDS
-from crm.editing.grammar.rules import BINARY, UNARY
-from crm.editing.grammar.statements import READERS
 from crm.shell.prompt.walker import HELP, QUIT, UP, Walker, command_names, resolve
 from crm.shell.session import ShellError
 

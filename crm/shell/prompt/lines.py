@@ -6,7 +6,7 @@ import re
 import shlex
 from typing import Final
 
-from crm.editing.grammar.lexer import is_comment_line, without_lost_backslashes
+from crm.admin.editing.grammar.lexer import is_comment_line, without_lost_backslashes
 from crm.shell.session import ShellError
 
 _QUOTED: Final = r"""\\.|"(?:\\.|[^"\\])*"|'[^']*'"""

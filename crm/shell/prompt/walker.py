@@ -15,8 +15,8 @@ import sys
 from enum import StrEnum
 from typing import Any, Final
 
-from crm.api.errors import ApiError
-from crm.editing.grammar import lexer
+from agents.common.ipc.errors import ApiError
+from crm.admin.editing.grammar import lexer
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import text_of
 from crm.shell.prompt import lines

@@ -6,8 +6,9 @@ from datetime import datetime
 
 from lxml import etree
 
-from crm.api import errors, shadows
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.api import shadows
 from crm.cib import xml
 from crm.shell.session import Session, ShellError, shadow_path, shadow_session
 

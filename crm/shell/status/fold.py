@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from crm.health.status.model import ResourceStatus, State
 from crm.policy.values import name_key
-from crm.verbs.status.model import ResourceStatus, State
 
 FOLD_FROM: Final = 40
 """Maximum number of lines for resources. If there would be more, healthy resources share lines."""

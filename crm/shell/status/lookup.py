@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
+from crm.admin.verbs import resources as resources_now
 from crm.health.row import Health
+from crm.health.status.model import ResourceStatus, State
+from crm.health.status.services import everything, first_down, health, leaves, wholes
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
-from crm.verbs import resources as resources_now
-from crm.verbs.status.model import ResourceStatus, State
-from crm.verbs.status.services import everything, first_down, health, wholes
-from crm.verbs.status.services import leaves as leaves
 
 
 def find(shell: Shell, resource: str) -> ResourceStatus:
     """Return the status of a resource. Raise ShellError if there is no such resource."""
+    from crm.health.status.resources import Resources
     from crm.shell.status import show
-    from crm.verbs.status.resources import Resources
 
     shown = show.get(shell.session).resources
     if any(item.id == resource for item in everything(shown)):

@@ -15,13 +15,13 @@ from typing import Final
 
 from rich.text import Text
 
+from crm.admin.verbs.replicas.replication import Progress
 from crm.health.row import Level
+from crm.health.status import last_served
+from crm.health.status.conditions import age_text
+from crm.health.status.headline import shown_notices
+from crm.health.status.model import Ban, ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
 from crm.shell.status.fold import Folded, fold
-from crm.verbs.replication import Progress
-from crm.verbs.status import served
-from crm.verbs.status.conditions import age_text
-from crm.verbs.status.headline import shown_notices
-from crm.verbs.status.model import Ban, ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
 
 WIDE: Final = 84
 """Minimum number of columns at which the agent gets a column of its own."""
@@ -312,7 +312,7 @@ def _replication(status: ClusterStatus, style: Style) -> Iterable[Text]:
 
 
 def _spares(status: ClusterStatus, style: Style) -> Iterable[Text]:
-    for line in served.sentences(status.spares, lambda at_s: _when(at_s, status, style), full=style.full):
+    for line in last_served.sentences(status.spares, lambda at_s: _when(at_s, status, style), full=style.full):
         yield from wrapped(Text(f"  {line}"), style, 6)
 
 

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
+from crm.health.status.model import ClusterStatus
+from crm.health.status.read import read
 from crm.shell.session import LiveSession, Session, ShellError
 from crm.shell.status.render import ASCII, UNICODE, Style, render
-from crm.verbs.status.model import ClusterStatus
-from crm.verbs.status.read import read
 
 if TYPE_CHECKING:
     from rich.console import Console

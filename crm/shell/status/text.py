@@ -13,8 +13,8 @@ from crm.shell.session import LiveSession, Session, ShellError
 if TYPE_CHECKING:
     from lxml import etree
 
-    from crm.verbs.overview.text import View
-    from crm.verbs.status.model import Notice
+    from crm.admin.verbs.overview.text import View
+    from crm.health.status.model import Notice
 
 SWITCHES: Final[dict[str, dict[str, bool]]] = {
     "full": {"by_node": True, "tickets": True, "inactive": True, "failcounts": True, "timing": True},
@@ -36,7 +36,7 @@ WORDS: Final = (*SWITCHES, "simple", "xml", "html")
 
 def show(session: Session, words: Sequence[str] = ()) -> None:
     """Print the status. Without words the list includes stopped resources, as in crmsh."""
-    from crm.verbs import overview
+    from crm.admin.verbs import overview
 
     for word in words:
         if word not in WORDS:
@@ -53,8 +53,8 @@ def show(session: Session, words: Sequence[str] = ()) -> None:
 
 def _lines(session: Session, words: Sequence[str]) -> list[str]:
     """Return crm_mon's text. For a running cluster without words, add Vigil's headline and notices."""
-    from crm.verbs.overview.text import report
-    from crm.verbs.resources import state_in
+    from crm.admin.verbs.overview.text import report
+    from crm.admin.verbs.resources import state_in
 
     about: dict[str, Any] | None = session.overview() if isinstance(session, LiveSession) else None
     cib = session.query_cib()
@@ -66,12 +66,12 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     )
     if about is None or words:
         return lines
+    from crm.admin.verbs import migrations
     from crm.health.row import Level
-    from crm.verbs import migrations
-    from crm.verbs.status import served
-    from crm.verbs.status.headline import shown_notices, stopped_service
-    from crm.verbs.status.read import of_state
-    from crm.verbs.status.verdict import absent, why_absent
+    from crm.health.status import last_served
+    from crm.health.status.headline import shown_notices, stopped_service
+    from crm.health.status.read import of_state
+    from crm.health.status.verdict import absent, why_absent
 
     status = of_state(state, cib, about)
     online = sum(node.state not in ("offline", "UNCLEAN", "pending") for node in status.nodes)
@@ -99,7 +99,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         *(line for notice in others for line in _notice(notice)),
         *(f"  {line}" for line in migrations.under_way(state.all_resources)),
         *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),
-        *(f"  {line}" for line in served.sentences(status.spares)),
+        *(f"  {line}" for line in last_served.sentences(status.spares)),
     ]
 
 
@@ -109,8 +109,8 @@ def _notice(notice: Notice) -> list[str]:
 
 
 def _view(words: Sequence[str], software: tuple[str, str]) -> View:
+    from crm.admin.verbs.overview.text import DEFAULT, SUMMARY, View
     from crm.policy.render.status import Detail
-    from crm.verbs.overview.text import DEFAULT, SUMMARY, View
 
     chosen = {"inactive": not words}
     for word in words:
@@ -145,9 +145,9 @@ def _software(cib: etree._Element, *, live: bool) -> tuple[str, str]:
 
 def _simple(session: Session) -> str:
     """Return one line in the format that nagios reads."""
+    from crm.admin.verbs.resources import state_of
     from crm.policy.model import Primitive
     from crm.shell.status.show import get
-    from crm.verbs.resources import state_of
 
     state = state_of(session.target)
     if state.dc_node is None:

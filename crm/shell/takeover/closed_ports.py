@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from agents.conditions.port_probe import Answer
+from agents.checks.port_probe import Answer
 from crm.config import Config, for_node
 from crm.shell.cluster import firewall, setup
 from crm.shell.session import ShellError

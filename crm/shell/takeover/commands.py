@@ -19,12 +19,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from agents.paths import PACEMAKERS_COMMANDS
+from agents.runner.paths import PACEMAKERS_COMMANDS
 from crm import config as configuration
+from crm.admin.verbs.calling_programs import beginning, is_vigils
 from crm.shell.cluster import service
 from crm.shell.cluster.level import CONFIG
 from crm.shell.session import ShellError
-from crm.verbs.callers import beginning, is_vigils
 
 FOLDER: Final = Path("/usr/sbin")
 OF_COROSYNC: Final = ("corosync-cmapctl", "corosync-quorumtool")

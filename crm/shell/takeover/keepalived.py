@@ -1,8 +1,8 @@
-"""The steps that change one node from keepalived to Vigil, and back. `crm.keepalived` has their parts.
+"""The steps that change one node from keepalived to Vigil, and back. `crm.workflows.migration.keepalived` has their parts.
 
 Each step looks at the machine first, so a command can be repeated. At least one of the two systems starts at boot at
 any moment. If both run, keepalived decides and Vigil only observes. keepalived ends only if the two agree
-(`crm.keepalived.agreement`). It starts again if its end changes anything.
+(`crm.workflows.migration.keepalived.agreement`). It starts again if its end changes anything.
 """
 
 from __future__ import annotations
@@ -17,33 +17,34 @@ from typing import Final
 
 from lxml import etree
 
-from agents import local_addresses
-from agents.conditions import holders
-from agents.host import StepError
-from agents.local_addresses import Address
-from agents.paths import AgentPaths
-from agents.vrrp import listener, machine, settings
-from agents.vrrp.router import BANNED, BESIDE_KEEPALIVED
+from agents.checks import duplicate_address
+from agents.common.net import local_addresses
+from agents.common.net.local_addresses import Address
+from agents.network.vrrp import handover, listener, settings
+from agents.network.vrrp.router import BANNED, BESIDE_KEEPALIVED
+from agents.runner.host import StepError
+from agents.runner.paths import AgentPaths
 from crm import config as configuration
-from crm.cib import first, schema, xml
+from crm.admin.editing.configuration import Configuration, Mode
+from crm.admin.verbs.target import edit, open_target
+from crm.cib import schema, xml
+from crm.cib.replication import initial
+from crm.cib.replication.store import CibStore
 from crm.cib.settings import Reader
-from crm.cib.store import CibStore
-from crm.editing.configuration import Configuration, Mode
-from crm.keepalived import agreement, dump, process, speakers
-from crm.keepalived.agreement import Unit, Verdict
-from crm.keepalived.folder import CHANGE_OVER, ChangeOver
 from crm.shell import textfile
 from crm.shell.cluster import daemons, service, setup
 from crm.shell.cluster.level import CONFIG
-from crm.shell.importing import detect, texts
-from crm.shell.importing.found import NotUnderstoodError
-from crm.shell.importing.keepalived_conf import parsed
-from crm.shell.importing.keepalived_vrrp import fingerprint
 from crm.shell.loading import parse_text
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, wait_idle
 from crm.shell.takeover import closed_ports
-from crm.verbs.target import edit, open_target
+from crm.workflows.migration.importing import detect, texts
+from crm.workflows.migration.importing.keepalived_conf import parsed
+from crm.workflows.migration.importing.keepalived_vrrp import fingerprint
+from crm.workflows.migration.importing.result import NotUnderstoodError
+from crm.workflows.migration.keepalived import agreement, dump, process, speakers
+from crm.workflows.migration.keepalived.agreement import Unit, Verdict
+from crm.workflows.migration.keepalived.folder import CHANGE_OVER, ChangeOver
 
 KEPT: Final = Path(CONFIG).with_name("from-keepalived")
 """This node's copy of the import, for the way back. It exists from the change until the node has gone back."""
@@ -108,7 +109,7 @@ def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
     config = daemons.load(CONFIG)
     node, store = config.node.name, config.state_dir / "cib"
     if not store.exists():  # Each node gets the whole configuration, because the others may be off.
-        first.save_document(CibStore(store), made.cib)
+        initial.save_document(CibStore(store), made.cib)
     # On a node that has changed already, Vigil has proven itself. A keepalived that has returned there just ends.
     has_changed = process.DROP_IN.exists()
     if local_addresses.keepalived() and not has_changed:
@@ -241,7 +242,7 @@ def _verify(shell: Shell, made: _Import, config: configuration.Config, agreed: S
     if shell.force:
         _accept(shell, found)
         return
-    with machine.leaving(config.run_dir):
+    with handover.leaving(config.run_dir):
         _hands_over(shell, made, node)
         _stop_vigil()
     _start_keepalived(shell, config)
@@ -277,7 +278,7 @@ def _rivals(made: _Import, node: str) -> list[str]:
             [each for unit in agreement.units(made.cib, node) for each in unit.instances]
         ):
             return [f"{heard}: stop keepalived or VRRP there"]
-        return [f"{each.cause}. On this node, {each.remedy}" for each in holders.others(made.held(node))]
+        return [f"{each.cause}. On this node, {each.remedy}" for each in duplicate_address.others(made.held(node))]
     except OSError as error:
         return [f"this node cannot look for other routers: {error}"]
 
@@ -341,7 +342,7 @@ def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: li
     _accept(shell, doubts)
     if not is_on:
         _configure(shell, speakers.switch_on, made.change)
-    with machine.leaving(config.run_dir):
+    with handover.leaving(config.run_dir):
         if not local_addresses.keepalived() and not _hands_over(shell, made, node):
             held = ", ".join(made.held(node)) or "over"
             why = f"no other node takes {held}, so clients would wait for keepalived's start and election"

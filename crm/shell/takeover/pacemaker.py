@@ -17,8 +17,8 @@ from lxml import etree
 from crm.cib import xml
 from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
-from crm.shell.takeover.carried import Carried
 from crm.shell.takeover.commands import FOLDER, are_taken, give_back, original
+from crm.shell.takeover.runtime_state import RuntimeState
 
 COROSYNC_CONF: Final = Path("/etc/corosync/corosync.conf")
 SERVICES: Final = ("pacemaker", "corosync")
@@ -115,7 +115,7 @@ def _services() -> tuple[str, ...]:
     return (SERVICES[0], QUORUM_DEVICE, *SERVICES[1:]) if has_device else SERVICES
 
 
-def hand_over(known: Carried, more: Iterable[tuple[str, ...]] = ()) -> list[str]:
+def hand_over(known: RuntimeState, more: Iterable[tuple[str, ...]] = ()) -> list[str]:
     """Restore the tickets and this node's attributes after a start of Pacemaker, which loses them when it stops.
 
     `more`: commands to run first. Return the commands that failed.

@@ -12,16 +12,16 @@ from lxml import etree
 
 from crm import config as configuration
 from crm.cib.ownership import OF_THE_DAEMONS
-from crm.editing.review import lock_manager
+from crm.forecast.review import lock_manager
 from crm.policy.model import Primitive
 from crm.policy.render.summary import Summary
 from crm.policy.schedule import schedule
 from crm.policy.state import unpack
-from crm.shell.importing import detect, write
-from crm.shell.importing.found import FoundNode, Input, NotUnderstoodError
 from crm.shell.session import ShellError
-from crm.shell.takeover import carried, guard, pacemaker, programs, remotes, sbd
-from crm.shell.takeover.carried import Carried
+from crm.shell.takeover import pacemaker, programs, remotes, runtime_state, sbd, watchdog
+from crm.shell.takeover.runtime_state import RuntimeState
+from crm.workflows.migration.importing import detect, write
+from crm.workflows.migration.importing.result import FoundNode, Input, NotUnderstoodError
 from fencing.poison import settings
 
 
@@ -31,12 +31,12 @@ class Plan:
     contains.
 
     `obstacles` prevent the takeover. `notes` are for the operator. `changes` are actions that Vigil would take on the
-    services at once. `without_sbd`: the nodes restart Pacemaker without SBD before they change (see `guard`).
+    services at once. `without_sbd`: the nodes restart Pacemaker without SBD before they change (see `watchdog`).
     """
 
     config: configuration.Config
     cib: etree._Element
-    carried: Carried
+    carried: RuntimeState
     where: dict[str, list[str]]
     obstacles: tuple[str, ...]
     notes: tuple[str, ...]
@@ -50,12 +50,12 @@ def make(corosync_conf: Path, given: Sequence[str], this_node: str = "") -> Plan
     """Return the plan for the running cluster. Raise ShellError if its configuration cannot be understood."""
     cib = pacemaker.cib()
     of_sbd = settings.read()
-    is_alone = guard.is_alone(cib, of_sbd)
+    is_alone = watchdog.is_alone(cib, of_sbd)
     try:
         found = write.joined(detect.read([corosync_conf]))
         found = write.with_addresses(replace(found, nodes=named(found.nodes, cib)), given)
         if is_alone:
-            found = replace(found, settings={**found.settings, "watchdog": guard.section(of_sbd)})
+            found = replace(found, settings={**found.settings, "watchdog": watchdog.section(of_sbd)})
         config = write.vigil_toml(found, "", this_node)
     except NotUnderstoodError as error:
         first, *others = str(error).splitlines()
@@ -76,8 +76,8 @@ def make(corosync_conf: Path, given: Sequence[str], this_node: str = "") -> Plan
     own = for_vigil(cib, {node.name: str(node.id) for node in config.nodes})
     pills, why_not = sbd.convert(own, has_watcher=sbd.has_unit())
     if is_alone:
-        guard.convert(own)
-        why_not += guard.obstacles(config)
+        watchdog.convert(own)
+        why_not += watchdog.obstacles(config)
         notes.append(
             f"SBD guards the nodes without a disk: Vigil does it with {config.watchdog.device}. "
             f"So each node has to run  crm takeover switch  twice"
@@ -89,13 +89,13 @@ def make(corosync_conf: Path, given: Sequence[str], this_node: str = "") -> Plan
     return Plan(
         config=config,
         cib=own,
-        carried=carried.of(cib),
+        carried=runtime_state.of(cib),
         where=where(cib),
         obstacles=(*wrong, *why_not),
         notes=(*notes, *pills),
         changes=changes(cib),
         without_sbd=is_alone,
-        watchdog_timeout=guard.timeout(cib) if is_alone else "",
+        watchdog_timeout=watchdog.timeout(cib) if is_alone else "",
     )
 
 

@@ -11,11 +11,11 @@ from typing import Final
 
 from lxml import etree
 
-from agents.paths import PACEMAKERS_COMMANDS
-from crm.node_checks import drbd_handlers
+from agents.runner.paths import PACEMAKERS_COMMANDS
+from crm.admin.verbs import calling_programs
+from crm.admin.verbs.this_node import node_paths
+from crm.health.self_check import drbd_handlers
 from crm.shell.takeover.commands import FOLDER, KEPT
-from crm.verbs import callers
-from crm.verbs.this_node import node_paths
 
 SEARCHED: Final = (FOLDER, Path("/usr/local/sbin"), Path("/usr/local/bin"))
 _LIBRARY: Final = re.compile(rb"\0lib(?:cib|stonithd|lrmd|pacemaker|crmcommon)\.so")
@@ -23,7 +23,7 @@ _REPLACED: Final = frozenset((*PACEMAKERS_COMMANDS, "pacemaker-remoted", "pacema
 
 
 def notes(cib: etree._Element) -> Iterator[str]:
-    now = (callers.commands_folder(),)
+    now = (calling_programs.commands_folder(),)
     before, after = _calls(cib, now), _calls(cib, (*now, FOLDER))
     if helped := sorted({call.caller for call in before} - {call.caller for call in after}):
         yield f"crm takeover switch  will put Vigil's commands into {FOLDER}. These need that: {', '.join(helped)}"
@@ -35,15 +35,15 @@ def notes(cib: etree._Element) -> Iterator[str]:
         yield f"process {pid} is Pacemaker's crm_mon and cannot reach Vigil: restart it after the takeover"
 
 
-def _calls(cib: etree._Element, ours: tuple[Path, ...]) -> list[callers.Call]:
-    configured = (call for _, call in callers.of_cluster(cib, node_paths(), ours))
-    return list(dict.fromkeys((*configured, *callers.of_machine(ours), *drbd_handlers.calls(ours))))
+def _calls(cib: etree._Element, ours: tuple[Path, ...]) -> list[calling_programs.Call]:
+    configured = (call for _, call in calling_programs.of_cluster(cib, node_paths(), ours))
+    return list(dict.fromkeys((*configured, *calling_programs.of_machine(ours), *drbd_handlers.calls(ours))))
 
 
 def _linked() -> Iterator[Path]:
     for program in sorted({Path(os.path.realpath(each)) for folder in SEARCHED for each in folder.glob("*")}):
         replaced = program.parent == FOLDER.resolve() and program.name.removesuffix(KEPT) in _REPLACED
-        if not replaced and _LIBRARY.search(callers.beginning(program)):
+        if not replaced and _LIBRARY.search(calling_programs.beginning(program)):
             yield program
 
 

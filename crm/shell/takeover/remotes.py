@@ -14,10 +14,10 @@ from typing import Final
 
 from lxml import etree
 
-from crm import credentials
-from crm.certificates import Role
 from crm.cib import xml
 from crm.cib.connections import containers, remote_nodes
+from crm.config import credentials
+from crm.config.certificates import Role
 from crm.shell.session import ShellError
 
 MARK: Final = "vigil-takeover"

@@ -10,26 +10,26 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lxml import etree
 
-from agents.conditions.port_probe import Answer
+from agents.checks.port_probe import Answer
 from crm import config as configuration
+from crm.admin.editing.configuration import Mode
+from crm.admin.verbs.target import edit
 from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import xml
 from crm.cib.settings import Reader
 from crm.config import ports
-from crm.editing.configuration import Mode
 from crm.shell.cluster import firewall, service, setup
 from crm.shell.cluster.daemons import await_end, bring_up, running_processes
 from crm.shell.cluster.level import CONFIG
 from crm.shell.loading import load_xml
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, wait_idle
-from crm.shell.takeover import carried, closed_ports, commands, guard, pacemaker, remotes, sbd
-from crm.shell.takeover.carried import Carried
+from crm.shell.takeover import closed_ports, commands, pacemaker, remotes, runtime_state, sbd, watchdog
 from crm.shell.takeover.plan import Plan, changes, where
-from crm.verbs.target import edit
+from crm.shell.takeover.runtime_state import RuntimeState
 
 if TYPE_CHECKING:
-    from crm.verbs.target import Target
+    from crm.admin.verbs.target import Target
 
 RAN: Final = "ran.json"
 STATE: Final = "state.json"
@@ -79,7 +79,7 @@ def check_ports(shell: Shell, folder: Path, node: str) -> None:
 
 
 def without_sbd(folder: Path) -> bool:
-    """Restart Pacemaker on this node without SBD, if the watchdogs alone protect the nodes (`guard.is_alone`). Return
+    """Restart Pacemaker on this node without SBD, if the watchdogs alone protect the nodes (`watchdog.is_alone`). Return
     whether that was needed.
 
     Raise ShellError while another node still runs SBD, which would reset that node when this one leaves.
@@ -87,24 +87,24 @@ def without_sbd(folder: Path) -> bool:
     state = _state(folder)
     if not state.get("without_sbd") or not pacemaker.is_running():
         return False
-    if guard.is_running():
-        if missing := guard.absent(pacemaker.cib()):
+    if watchdog.is_running():
+        if missing := watchdog.absent(pacemaker.cib()):
             raise ShellError(
                 f"{_listed(missing)} is not online: SBD would reset the other nodes when this one leaves. "
                 f"Start it first"
             )
         # With this option, Pacemaker does not run without SBD.
-        if guard.timeout(pacemaker.cib()):
+        if watchdog.timeout(pacemaker.cib()):
             pacemaker.set_watchdog_timeout("0")
-        guard.set_enabled(on=False)
+        watchdog.set_enabled(on=False)
         pacemaker.stop_here()
         pacemaker.start_here()
-        mark = ("attrd_updater", "--name", guard.FREE, "--update", "yes")
-        failed = pacemaker.hand_over(Carried(state["tickets"], state["attributes"]), [mark])
+        mark = ("attrd_updater", "--name", watchdog.FREE, "--update", "yes")
+        failed = pacemaker.hand_over(RuntimeState(state["tickets"], state["attributes"]), [mark])
         if failed:
             raise ShellError("Pacemaker runs again, but does not take these commands:", tuple(failed))
         return True
-    if nodes := guard.guarded(pacemaker.cib()):
+    if nodes := watchdog.guarded(pacemaker.cib()):
         raise ShellError(
             f"SBD still guards {_listed(nodes)}, and would reset it when this node leaves: "
             f"run  crm takeover switch  there first"
@@ -166,8 +166,8 @@ def attach(shell: Shell, folder: Path, target: Target) -> list[str]:
     _wait_for_all(shell)
     if not _configured(shell, ran):
         load_xml(shell, (folder / CIB).read_text(encoding="utf-8"), str(folder / CIB), Mode.REPLACE)
-    known = Carried(state["tickets"], state["attributes"])
-    carried.hand_to_vigil(target, known)
+    known = RuntimeState(state["tickets"], state["attributes"])
+    runtime_state.hand_to_vigil(target, known)
     wait_idle(shell.live)
     cib = shell.session.query_cib()
     connections = remotes.names(cib)
@@ -177,7 +177,7 @@ def attach(shell: Shell, folder: Path, target: Target) -> list[str]:
             wait_idle(shell.live)
         finally:
             edit(target, remotes.disconnect)
-        carried.hand_to_vigil(target, known)
+        runtime_state.hand_to_vigil(target, known)
         wait_idle(shell.live)
         cib = shell.session.query_cib()
     found = where(cib)
@@ -234,7 +234,7 @@ def back(shell: Shell, folder: Path) -> list[str]:
     Return the commands that the operator has to run.
     """
     state = _state(folder, missing={"tickets": {}, "attributes": {}})
-    known = Carried(state["tickets"], state["attributes"])
+    known = RuntimeState(state["tickets"], state["attributes"])
     runs = service.is_known() and service.may_run(service.NAME)
     if runs and not service.is_active():  # It would start beside Pacemaker, also after it has been disabled.
         raise ShellError("vigild is starting; wait for it, or end it:  systemctl stop vigild")
@@ -245,7 +245,7 @@ def back(shell: Shell, folder: Path) -> list[str]:
         if not _in_maintenance(cib) and cib.find("configuration/resources/*") is not None:
             raise ShellError("first, once:  crm maintenance on     (else this node's services would be stopped)")
         if cib.find("configuration/resources/*") is not None:
-            known = carried.of(cib)
+            known = runtime_state.of(cib)
             _remember(folder, state, known)
         pills = sbd.is_used(cib)
         if _has_watchdog():
@@ -260,7 +260,7 @@ def back(shell: Shell, folder: Path) -> list[str]:
     if service.is_known():
         service.disable()
     if state.get("without_sbd"):
-        guard.set_enabled(on=True)
+        watchdog.set_enabled(on=True)
     _return_to_pacemaker(shell)
     failed = pacemaker.hand_over(known)
     if state.get("watchdog_timeout"):
@@ -282,7 +282,7 @@ def _has_watchdog() -> bool:
         return True  # it has changed since the daemon read it
 
 
-def _remember(folder: Path, state: dict[str, Any], known: Carried) -> None:
+def _remember(folder: Path, state: dict[str, Any], known: RuntimeState) -> None:
     """Store Vigil's tickets and attributes, in case this step is repeated."""
     if folder.is_dir():
         setup.write_all(

@@ -1,4 +1,4 @@
-"""Whole clusters in virtual time: `crm.daemon.node.Node` and everything below it, on simulated machines.
+"""Whole clusters in virtual time: `crm.daemon.node.assembly.Node` and everything below it, on simulated machines.
 
 Only the machine is simulated: its clock, power, network, the socket to messaging, agents and fence devices. Everything
 else is the daemon's own code: messaging's `Node` and client, and crm's `Node` with replica, controller, transition

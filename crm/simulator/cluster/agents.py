@@ -15,11 +15,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from agents.ledger import Orphan
-from agents.paths import AgentPaths
-from agents.runner import Runner
+from agents.runner.core import Runner
+from agents.runner.paths import AgentPaths
+from agents.runner.running import Orphan
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
-from crm.cib.looks import LOOK
+from crm.cib.records.reprobes import LOOK
 from crm.simulator.cluster import sensors
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box, Job
 from crm.simulator.cluster.loop import CURRENT
@@ -80,7 +80,7 @@ class Temper:
 
 
 class SimulatedRunner(Runner):
-    """Replaces `agents.runner.Runner` on one machine. It runs simulated agents."""
+    """Replaces `agents.runner.core.Runner` on one machine. It runs simulated agents."""
 
     def __init__(self, world: ClusterWorld, box: Box) -> None:
         self.paths = AgentPaths(ocf_search=(), fence_search=())

@@ -20,13 +20,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from agents.types import Operation
-from crm.cib.store import CibStore
+from crm.cib.replication.store import CibStore
 from crm.simulator.cluster.loop import Process
 from crm.simulator.cluster.parts import Missing
 from crm.simulator.cluster.probes import Hardware
 
 if TYPE_CHECKING:
-    from crm.daemon.node import Node
+    from crm.daemon.node.assembly import Node
     from crm.simulator.cluster.link import Link
 
 STARTED = "Started"

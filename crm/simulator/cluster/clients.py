@@ -11,14 +11,14 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
 
-from crm.api.errors import ApiError
+from agents.common.ipc.errors import ApiError
 from crm.api.server import Call, Peer
 from crm.cib.operations import Kind, Operation
-from crm.controller.clearing import clear
-from crm.controller.messages import Changes
+from crm.core.controller.cleanup import clear
+from crm.core.controller.messages import Changes
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.resources import ResourceMethods
-from crm.daemon.node import Node
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster import editing
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import VISITOR

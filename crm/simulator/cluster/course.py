@@ -25,16 +25,16 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.history import is_pending
-from crm.cib.live_migrations import SOURCE
-from crm.cib.replica import configuration_bytes
-from crm.cib.store import CibStore
-from crm.controller import status
-from crm.controller.graph import ActionKind, parse
-from crm.daemon import clock as daemon_clock
-from crm.daemon.deciding import PANIC
-from crm.daemon.documents import Documents
-from crm.daemon.node import Node
-from crm.daemon.worker import OK, decide
+from crm.cib.records.live_migrations import SOURCE
+from crm.cib.replication.replica import configuration_bytes
+from crm.cib.replication.store import CibStore
+from crm.core.controller import status
+from crm.core.controller.transitions.graph import ActionKind, parse
+from crm.daemon.base import clock as daemon_clock
+from crm.daemon.node.assembly import Node
+from crm.daemon.scheduler.documents import Documents
+from crm.daemon.scheduler.requests import PANIC
+from crm.daemon.scheduler.worker import OK, decide
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import unpack

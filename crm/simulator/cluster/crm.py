@@ -1,4 +1,4 @@
-"""Runs a crm process on a simulated machine: `crm.daemon.node.Node` with simulated surroundings.
+"""Runs a crm process on a simulated machine: `crm.daemon.node.assembly.Node` with simulated surroundings.
 
 The policy engine runs in the same process.
 """
@@ -11,21 +11,21 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from agents.runner import Runner
+from agents.runner.core import Runner
 from crm.api.server import ApiServer
-from crm.cib.looks import LOOK, Keep
-from crm.cib.replica import Reply
-from crm.controller import properties
-from crm.controller.effects import Effect
-from crm.controller.graph import Graph, parse
-from crm.controller.messages import Orders
-from crm.daemon.documents import Documents
-from crm.daemon.fitness import Fitness
-from crm.daemon.node import Node
-from crm.daemon.policy_client import PolicyClient
-from crm.daemon.settings import DaemonSettings
-from crm.daemon.surroundings import Surroundings
-from crm.daemon.worker import OK, decide, list_checks
+from crm.cib.records.reprobes import LOOK, Keep
+from crm.cib.replication.replica import Reply
+from crm.core.controller import properties
+from crm.core.controller.effects import Effect
+from crm.core.controller.messages import Orders
+from crm.core.controller.transitions.graph import Graph, parse
+from crm.daemon.base.host import DaemonHost
+from crm.daemon.base.settings import DaemonSettings
+from crm.daemon.node.assembly import Node
+from crm.daemon.observers.node_health import NodeHealth
+from crm.daemon.scheduler.client import PolicyClient
+from crm.daemon.scheduler.documents import Documents
+from crm.daemon.scheduler.worker import OK, decide, list_checks
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.agents import CHANGING, SimulatedRunner
 from crm.simulator.cluster.box import Box
@@ -37,11 +37,11 @@ from crm.simulator.cluster.probes import SimulatedProbes
 from messaging.client import AttachRefused, MessagingClient
 
 if TYPE_CHECKING:
-    from crm.remote.link.channel import Stream
+    from crm.core.remote_link.channel import Stream
     from crm.simulator.cluster.world import ClusterWorld
 
 
-class SimulatedSurroundings(Surroundings):
+class SimulatedSurroundings(DaemonHost):
     """The surroundings of a crm process on a simulated machine."""
 
     def __init__(self, world: ClusterWorld, box: Box, settings: DaemonSettings) -> None:
@@ -205,7 +205,7 @@ async def live(world: ClusterWorld, box: Box, life: int) -> None:
     node.deciding.inputs.offer = lambda *_: None  # type: ignore[method-assign]
     node.fencing.questions.is_scheduled = ASKS_POWER
     _account(world, box, node, life)
-    fitness = Fitness(node, SimulatedProbes(box.hardware), lambda _: (), node.broken)
+    fitness = NodeHealth(node, SimulatedProbes(box.hardware), lambda _: (), node.broken)
     if world.cluster_swarm.half_dead:  # Its timers would only slow down the other scopes.
         fitness.start()
     await node.run()

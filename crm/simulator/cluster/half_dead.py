@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Final
 
-from crm.cib.node_faults import OPTION
+from crm.cib.records.node_faults import OPTION
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import Configuration

@@ -11,7 +11,7 @@ from collections.abc import Container, Iterable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
-from crm.controller import membership
+from crm.core.controller import membership
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import Configuration

@@ -11,10 +11,10 @@ from functools import partial
 from typing import Any, cast
 
 from crm.simulator.clock import Clock
-from messaging import ipc
 from messaging.client import MessagingClient
-from messaging.ipc import Kind
 from messaging.types import MessagingEvent
+from messaging.wire import ipc
+from messaging.wire.ipc import Kind
 
 
 class Link:

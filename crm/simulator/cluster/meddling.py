@@ -19,13 +19,13 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import looks
-from crm.cib.looks import Finding
 from crm.cib.operations import Kind, Operation
-from crm.daemon import clock as daemon_clock
-from crm.policy.looks import is_sought
+from crm.cib.records import reprobes
+from crm.cib.records.reprobes import Finding
+from crm.daemon.base import clock as daemon_clock
 from crm.policy.model import ClusterState, Primitive
-from crm.policy.occasions import lacks_software
+from crm.policy.reprobe_triggers import lacks_software
+from crm.policy.reprobes import is_sought
 from crm.policy.schedule import schedule
 from crm.policy.state import unpack
 from crm.simulator.clock import Violation
@@ -244,7 +244,7 @@ class Meddler:
         self._clients.settle(self._dc)
 
     def _finding(self, rsc: Primitive, box: Box) -> Finding | None:
-        return dict(looks.findings(self._state.nodes_by_name[box.name].attributes)).get(rsc.id)
+        return dict(reprobes.findings(self._state.nodes_by_name[box.name].attributes)).get(rsc.id)
 
     def _is_known(self, rsc: Primitive, box: Box) -> bool:
         """Return whether the history has a copy that was started by hand, or the cluster has stopped it already."""

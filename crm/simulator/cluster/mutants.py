@@ -10,34 +10,35 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from crm.cib import looks, xml
-from crm.cib.looks import Finding
-from crm.cib.own_requests import OwnRequests
-from crm.cib.replica import KeepAside
-from crm.controller import clearing, join_rules, membership, remote
-from crm.controller.core import Controller
-from crm.controller.dc import Coordinator
-from crm.controller.dispatch import Dispatch
-from crm.controller.effects import Effect
-from crm.controller.graph import Action, ActionKind, Graph, ResourceDefinition, Synapse
-from crm.controller.messages import Changes
-from crm.controller.outbox import Outbox
-from crm.controller.spares import SpareChecks
-from crm.controller.status import EraseNode, NodeState, Update
-from crm.controller.transition import Transition
-from crm.daemon.executing import Executing
+from crm.cib import xml
+from crm.cib.records import reprobes
+from crm.cib.records.reprobes import Finding
+from crm.cib.replication.own_requests import OwnRequests
+from crm.cib.replication.replica import KeepAside
+from crm.core.controller import cleanup, join_rules, membership, remote
+from crm.core.controller.core import Controller
+from crm.core.controller.dc import Coordinator
+from crm.core.controller.dispatch import Dispatch
+from crm.core.controller.effects import Effect
+from crm.core.controller.messages import Changes
+from crm.core.controller.outbox import Outbox
+from crm.core.controller.spare_checks import SpareChecks
+from crm.core.controller.status import EraseNode, NodeState, Update
+from crm.core.controller.transitions.engine import Transition
+from crm.core.controller.transitions.graph import Action, ActionKind, Graph, ResourceDefinition, Synapse
+from crm.core.executor import missing_agent
+from crm.core.executor.core import Executor
+from crm.core.remote_link.connection import Connection
+from crm.daemon.base.group import Group
+from crm.daemon.cib.replication import Replication
+from crm.daemon.executor.local import LocalExecutor
 from crm.daemon.fencing.watchdogs import SelfFencing
-from crm.daemon.group import Group
-from crm.daemon.replication import Replication
-from crm.editing.review import plan
-from crm.executor import blindness
-from crm.executor.core import Executor
-from crm.policy import looks as policy_looks
-from crm.policy.occasions import OCCASIONS
-from crm.rehearsal.votes import Votes
-from crm.remote.link.connection import Connection
+from crm.forecast.rehearsal.votes import Votes
+from crm.forecast.review import plan
+from crm.health.status import verdict
+from crm.policy import reprobes as policy_looks
+from crm.policy.reprobe_triggers import OCCASIONS
 from crm.simulator.mutants import Mutant, Patch, install
-from crm.verbs.status import verdict
 
 __all__ = ["MUTANTS", "installed"]
 
@@ -238,12 +239,12 @@ def _ignore_abort() -> tuple[Patch, ...]:
 
 
 def _leave_orphans() -> tuple[Patch, ...]:
-    async def careless(self: Executing) -> None:
-        from crm.daemon.clock import epoch_s, now_ms
+    async def careless(self: LocalExecutor) -> None:
+        from crm.daemon.base.clock import epoch_s, now_ms
 
         self._perform(self.core.restore(self._files.load(), now_ms(), epoch_s()))
 
-    return ((Executing, "begin", careless),)
+    return ((LocalExecutor, "begin", careless),)
 
 
 def _trust_in_flight() -> tuple[Patch, ...]:
@@ -259,7 +260,7 @@ def _trust_in_flight() -> tuple[Patch, ...]:
 
 
 def _forget_absent() -> tuple[Patch, ...]:
-    return ((clearing, "_may_run", lambda history: False),)
+    return ((cleanup, "_may_run", lambda history: False),)
 
 
 def _no_goodbye() -> tuple[Patch, ...]:
@@ -278,7 +279,7 @@ def _without_occasions(*names: str) -> tuple[Patch, ...]:
 
 
 def _trust_blind_stop() -> tuple[Patch, ...]:
-    return ((blindness, "confirmation", lambda resource, order, result: None),)
+    return ((missing_agent, "confirmation", lambda resource, order, result: None),)
 
 
 def _skip_spares() -> tuple[Patch, ...]:
@@ -286,7 +287,7 @@ def _skip_spares() -> tuple[Patch, ...]:
 
 
 def _recover(answer: bool) -> tuple[Patch, ...]:
-    return ((looks, "recovers", lambda settings: answer),)
+    return ((reprobes, "recovers", lambda settings: answer),)
 
 
 def _overlook(finding: Finding) -> tuple[Patch, ...]:
@@ -340,7 +341,9 @@ MUTANTS: Final = {
         Mutant("plan-first-step", "a plan ends after its first transition", _plan_first_step),
         Mutant("rehearse-without-votes", "in a rehearsal, the rest always has quorum", _rehearse_without_votes),
         Mutant("overlook-outages", "the verdict has no findings about services", _overlook_outages),
-        Mutant("trust-maintenance", "nobody looks after maintenance", partial(_without_occasions, looks.MANAGED_AGAIN)),
+        Mutant(
+            "trust-maintenance", "nobody looks after maintenance", partial(_without_occasions, reprobes.MANAGED_AGAIN)
+        ),
         Mutant(
             "trust-vanishing",
             "nobody looks for a service that has vanished",

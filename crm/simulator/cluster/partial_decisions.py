@@ -7,11 +7,11 @@ from collections.abc import Callable
 from lxml import etree
 
 from crm.cib import xml
-from crm.daemon.small_changes import SmallChanges
+from crm.daemon.scheduler.incremental import IncrementalScheduler
 from crm.policy.schedule import Transition, schedule
 
 
-class ComparedChanges(SmallChanges):
+class ComparedChanges(IncrementalScheduler):
     """The shortcut of the policy worker. It calls `fail` when it raises an error or changes a decision."""
 
     def __init__(self, fail: Callable[[str], None]) -> None:

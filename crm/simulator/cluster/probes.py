@@ -7,10 +7,10 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from crm.cib.node_faults import Kind
-from crm.daemon.probes import Probes
-from crm.fitness.requirements import Requirement
-from crm.fitness.tracker import Outcome, Result, Target
+from crm.cib.records.node_faults import Kind
+from crm.daemon.observers.node_tests import NodeTests
+from crm.health.node_health.requirements import Requirement
+from crm.health.node_health.tracker import Outcome, Result, Target
 
 ITEMS: Final = {Kind.NETWORK: "eth0", Kind.DISK: "/", Kind.PROCESS: ""}
 ATTEMPT_S: Final = 0.05
@@ -31,7 +31,7 @@ class Hardware:
     cannot_fork: bool = False
 
 
-class SimulatedProbes(Probes):
+class SimulatedProbes(NodeTests):
     def __init__(self, hardware: Hardware) -> None:
         self._hardware = hardware
         self._writes = 0

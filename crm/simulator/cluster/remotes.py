@@ -1,6 +1,6 @@
 """Remote machines: they run resources, but are not members. One member holds the connection to each.
 
-Theory of operation. `crm.remote.machine.Machine` runs on a machine like the others (`Box`), in a process of its own. A
+Theory of operation. `crm.daemon.remote.machine.Machine` runs on a machine like the others (`Box`), in a process of its own. A
 simulated wire replaces gRPC between this machine and a member. Messages arrive complete and in order. They arrive late
 if the network was cut, and never if it stays cut. If one end is killed, the other notices. An end without power is only
 silent.
@@ -24,15 +24,15 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from crm.api.errors import ApiError
-from crm.remote.link.frames import NotServing, Unreachable
-from crm.remote.machine import Machine
+from agents.common.ipc.errors import ApiError
+from crm.core.remote_link.frames import NotServing, Unreachable
+from crm.daemon.remote.machine import Machine
 from crm.simulator.cluster.agents import SimulatedRunner
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.loop import Process
 
 if TYPE_CHECKING:
-    from crm.remote.link.channel import Stream
+    from crm.core.remote_link.channel import Stream
     from crm.simulator.cluster.world import ClusterWorld
 
 FIRST_ID: Final = 101
@@ -60,7 +60,7 @@ class RemoteBox(Box):
 
 
 class End:
-    """One end of a wire, as `crm.remote.link.channel.Stream` is."""
+    """One end of a wire, as `crm.core.remote_link.channel.Stream` is."""
 
     def __init__(self, wire: Wire, box: Box) -> None:
         self.open = True

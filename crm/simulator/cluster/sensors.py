@@ -9,8 +9,8 @@ from __future__ import annotations
 import contextlib
 from typing import TYPE_CHECKING, Final
 
-from crm.api.errors import ApiError
-from crm.controller.messages import Changes
+from agents.common.ipc.errors import ApiError
+from crm.core.controller.messages import Changes
 
 if TYPE_CHECKING:
     from agents.types import Operation

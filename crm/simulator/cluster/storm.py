@@ -22,7 +22,7 @@ from crm.simulator.cluster.swarm import Fault
 from crm.simulator.swarm import Mode
 
 if TYPE_CHECKING:
-    from crm.daemon.node import Node
+    from crm.daemon.node.assembly import Node
     from crm.simulator.cluster.world import ClusterWorld
 
 CARE_MS: Final = 1_000

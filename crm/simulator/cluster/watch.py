@@ -29,19 +29,19 @@ from typing import TYPE_CHECKING, Any, Final
 
 from agents.types import OcfCode, Operation, OperationResult, Standard
 from crm.cib.history import is_pending
-from crm.cib.replica import GroupView, Reply
+from crm.cib.replication.replica import GroupView, Reply
 from crm.cib.xml import Version
-from crm.controller import status
-from crm.controller.graph import INFINITY
-from crm.controller.messages import Orders
-from crm.executor.core import Executor
+from crm.core.controller import status
+from crm.core.controller.messages import Orders
+from crm.core.controller.transitions.graph import INFINITY
+from crm.core.executor.core import Executor
+from crm.core.fencing.configuration import read_configuration
 from crm.simulator.cluster.agents import operation_changes
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box
-from fencing.cluster.configuration import read_configuration
 from messaging.types import Member, View, ViewId
 
 if TYPE_CHECKING:
-    from crm.daemon.node import Node
+    from crm.daemon.node.assembly import Node
     from crm.simulator.cluster.world import ClusterWorld
 
 _INSTANCE: Final = re.compile(":[0-9]+")

@@ -2,7 +2,7 @@
 happens there.
 
 Theory of operation. The device counts by itself, also while the machine is suspended and after messaging was killed.
-Only a clean end stops it. Messaging's own core (`messaging.watchdog_core`) decides whether to feed it, as often as in
+Only a clean end stops it. Messaging's own core (`messaging.watchdog.core`) decides whether to feed it, as often as in
 the daemon. The daemon's code also computes when the others may assume that a lost node was reset.
 """
 
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from crm.simulator.clock import local_time
 from crm.simulator.cluster.box import Box
-from messaging.watchdog_core import Commit, Effect, Feed, Say, WatchdogCore, presumed_ms
+from messaging.watchdog.core import Commit, Effect, Feed, Say, WatchdogCore, presumed_ms
 
 if TYPE_CHECKING:
     from crm.simulator.cluster.world import ClusterWorld

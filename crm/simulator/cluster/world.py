@@ -16,9 +16,9 @@ from typing import Any
 
 from lxml import etree
 
-from crm.api.errors import ApiError
-from crm.controller.messages import Changes
-from crm.daemon import clock as daemon_clock
+from agents.common.ipc.errors import ApiError
+from crm.core.controller.messages import Changes
+from crm.daemon.base import clock as daemon_clock
 from crm.policy.model import Primitive
 from crm.policy.state import unpack
 from crm.simulator.checkers import Checkers
@@ -38,7 +38,7 @@ from crm.simulator.cluster.watch import Watch
 from crm.simulator.cluster.watchdogs import Watchdogs
 from crm.simulator.machine import Machine, Session
 from crm.simulator.world import World
-from messaging import answers, ipc
+from messaging.daemon import queries
 from messaging.effects import (
     CrmAttached,
     CrmDetached,
@@ -50,8 +50,9 @@ from messaging.effects import (
     Event,
     Finished,
 )
-from messaging.ipc import Kind
 from messaging.types import ConfirmedOff, MessagingEvent, View
+from messaging.wire import ipc
+from messaging.wire.ipc import Kind
 
 EPOCH_S = 1_700_000_000
 SUPERVISOR_MS = 100
@@ -361,16 +362,16 @@ class ClusterWorld(World):
             case "watchdog.starve" if self.watchdogs.starve(box, str(question.get("parameters", {}).get("reason", ""))):
                 reply["result"] = {}
             case "status" if core is not None:
-                reply["result"] = answers.status(core)
+                reply["result"] = queries.status(core)
             case "quorum" if core is not None:
-                reply["result"] = answers.quorum(core)
+                reply["result"] = queries.quorum(core)
             case "node.off" if core is not None:
                 self.give(node_id, ConfirmedOff.read(question["parameters"]))
                 reply["result"] = {}
             case "links" if core is not None:
                 machine = self.machines[node_id]
                 now_ms = local_time(self.now, machine.offset_ms, machine.drift_ppm)
-                reply["result"] = {"peers": answers.peers(core, now_ms)}
+                reply["result"] = {"peers": queries.peers(core, now_ms)}
             case name:
                 reply["error"] = f"{name} is not simulated"
         link.answer(reply)

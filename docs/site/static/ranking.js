@@ -1,4 +1,4 @@
-// The browser's twin of crm/manual/search.py, which explains the rules and supplies all weights.
+// The browser's twin of crm/admin/manual/search.py, which explains the rules and supplies all weights.
 "use strict";
 
 class Ranking {

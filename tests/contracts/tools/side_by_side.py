@@ -117,7 +117,7 @@ def run_pacemaker(call: Call, files: Files, folder: Path) -> Outcome:
 
 def run_vigil(call: Call, files: Files, folder: Path) -> Outcome:
     environment, out, err = _prepare(call, files, folder), io.StringIO(), io.StringIO()
-    main = import_module(f"crm.tools.{call.words[0]}").main
+    main = import_module(f"crm.shell.tools.{call.words[0]}").main
     try:
         with (
             io.TextIOWrapper(io.BytesIO(files.get(call.reads, b""))) as given,

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from side_by_side import HERE, PACEMAKER, Call, Outcome, calls_of, differences, play, run_vigil
 
-from crm.tools.command import COMMON
+from crm.shell.tools.command import COMMON
 
 MANUAL = HERE.parents[2] / "docs/reference/tools.md"
 SCRIPTS = sorted(HERE.glob("*.calls"))
@@ -90,7 +90,7 @@ def test_each_option_of_pacemaker_exists_and_is_compared(tool: str, tmp_path: Pa
         shown = run_vigil(Call.parse("crm_simulate --help"), {}, tmp_path).out
         rows = re.findall(r"^  (?:-(\S)(?: \w+)?, )?--([\w-]+)( \S)?", shown, re.MULTILINE)
     else:
-        rows = [row[:3] for row in (*import_module(f"crm.tools.{tool}").TABLE, *COMMON) if isinstance(row, tuple)]
+        rows = [row[:3] for row in (*import_module(f"crm.shell.tools.{tool}").TABLE, *COMMON) if isinstance(row, tuple)]
     for short, name, value in theirs:
         assert any(name == row[1] and short in row[0] and (row[2] or not value) for row in rows), f"--{name} is missing"
     calls = [call.words for script in SCRIPTS for call in calls_of(script) if call.words[0] == tool]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from policy_cib import NOW, cib, clone, group, location, parsed, primitive
 from policy_parts import NO_PROBES, ban, order
 
-from crm.controller.graph import parse
-from crm.controller.transition import Transition
+from crm.core.controller.transitions.engine import Transition
+from crm.core.controller.transitions.graph import parse
 from crm.policy.schedule import schedule
 
 

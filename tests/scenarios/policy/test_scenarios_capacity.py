@@ -8,8 +8,8 @@ import pytest
 from planned import Planned
 from policy_cib import NOW, cib, clone, colocation, group, location, parsed, primitive
 
+from crm.forecast.rehearsal.fault_simulation import rest
 from crm.policy.explain import explain_text
-from crm.rehearsal.play import rest
 
 STRATEGIES = ("utilization", "minimal", "balanced")
 ONE = "cpu=1"

@@ -7,11 +7,11 @@ from history_cib import dummy, state, text
 from planned import Planned
 from policy_cib import NOW, clone, colocation, group, location, pairs, parsed
 
+from crm.admin.verbs.constraints import moves
+from crm.admin.verbs.documents import DocumentTarget
 from crm.policy.model import Bundle, ClusterState, Role
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
-from crm.verbs import moves
-from crm.verbs.documents import DocumentTarget
 
 NODES = {"n1", "n2", "n3"}
 SCORES_ON_HOSTS = (

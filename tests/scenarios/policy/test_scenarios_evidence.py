@@ -4,9 +4,9 @@ import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, dummy, entry, history, read, state
 from policy_cib import NOW
 
+from crm.forecast.why.answer import answer
 from crm.policy.model import FenceNode
 from crm.policy.reasons.words import why_fenced
-from crm.why.answer import answer
 
 DEAD = entry("monitor", 1, every=10, call=2, like={"exit-reason": "no answer"})
 BUSY = entry("stop", 1, call=3, like={"exit-reason": "/srv is busy"})

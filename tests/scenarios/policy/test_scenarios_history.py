@@ -16,7 +16,7 @@ from history_cib import (
     state,
 )
 
-from crm.controller.failures import cleared_attributes, failure_attributes
+from crm.core.controller.failures import cleared_attributes, failure_attributes
 from crm.policy.history.failcounts import FailCounts
 from crm.policy.model import ClearFailCount, ForceStop, KnownRecurring, Primitive
 

@@ -9,7 +9,7 @@ from history_cib import DEVICE, FENCING, OFFLINE, Cluster, dummy, entry, history
 from planned import Planned
 from policy_cib import NOW, clone, group
 
-from crm.controller.graph import ActionKind, parse
+from crm.core.controller.transitions.graph import ActionKind, parse
 from crm.policy.model import Bundle, DeleteHistory, Discovery, NodeKind, Primitive
 
 START = entry("start", call=1)

@@ -6,7 +6,7 @@ import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
 
-from crm.verbs.status import notices
+from crm.health.status import notices
 
 CONNECTION = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
 SERVING = state(history("A", entry("start")), remote="r1", in_ccm="true")

@@ -8,8 +8,8 @@ import pytest
 from history_cib import dummy, entry, history, state, text
 from policy_cib import clone, group, parsed
 
-from crm.editing.review import plan, preview
-from crm.verbs import nodes
+from crm.admin.verbs import nodes
+from crm.forecast.review import plan, preview
 
 
 def numbers(lines: list[str]) -> dict[str, set[str]]:

@@ -7,8 +7,8 @@ from history_cib import DEVICE, OFFLINE, dummy, entry, history, state, text
 from planned import Planned
 from policy_cib import parsed
 
+from crm.admin.verbs.failures import forget_in
 from crm.cib import xml
-from crm.verbs.failures import forget_in
 
 COUNT = {"fail-count-web#monitor_10000": "1"}
 STARTED = entry("start", call=5)

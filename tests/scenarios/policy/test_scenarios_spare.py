@@ -8,9 +8,9 @@ from history_cib import text as with_histories
 from policy_cib import NOW, cib, group, location, parsed, primitive
 
 from crm.console.pages.buttons import node_buttons
+from crm.health.status.read import read as read_status
+from crm.health.status.spare import read
 from crm.policy.state import unpack
-from crm.verbs.status.read import read as read_status
-from crm.verbs.status.spare import read
 
 
 def said(text: str) -> list[tuple[str, str]]:

@@ -6,8 +6,8 @@ from typing import Any
 
 from policy_cib import NOW, cib, group, location, parsed, primitive
 
-from crm.verbs.status.headline import stopped_service
-from crm.verbs.status.read import read
+from crm.health.status.headline import stopped_service
+from crm.health.status.read import read
 
 ABOUT: dict[str, Any] = {
     "node": "n1",

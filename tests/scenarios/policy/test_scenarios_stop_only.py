@@ -7,7 +7,7 @@ from history_cib import dummy, entry, history, state, text
 from planned import Planned
 from policy_cib import clone, group
 
-from crm.controller.graph import Graph, parse
+from crm.core.controller.transitions.graph import Graph, parse
 
 STOP_ONLY = {"multiple-active": "stop_only"}
 MIGRATION = {"migrate_source": "n1", "migrate_target": "n2"}

@@ -7,14 +7,14 @@ from history_cib import dummy, entry, history, state, text
 from policy_cib import NOW, cib, clone, group, parsed, primitive
 from policy_parts import DEVICE, FENCING, GONE, NO_PROBES, transient
 
-from crm.alerts.gaps import Gaps
-from crm.alerts.incidents import Incidents
-from crm.alerts.narrator import Narrator
-from crm.alerts.planned_work import LASTING_MS
-from crm.alerts.survey import picture_of
+from crm.health.alerts.downtimes import Downtimes
+from crm.health.alerts.incident_reporter import IncidentReporter
+from crm.health.alerts.incidents import Incidents
+from crm.health.alerts.planned_work import LASTING_MS
+from crm.health.alerts.selection import picture_of
+from crm.health.status.blocked_shutdown import SILENCE_S
+from crm.health.status.read import read
 from crm.policy.explain import explain_text
-from crm.verbs.status.held_up import SILENCE_S
-from crm.verbs.status.read import read
 
 ABOUT = {"node": "n1", "dc": "n1", "quorum": {"quorate": True}}
 STARTED = entry("start")
@@ -93,7 +93,10 @@ def test_a_long_stop_is_no_finding(stop: dict[str | bytes, str | bytes]) -> None
 @pytest.mark.parametrize("quorate", [True, False], ids=["one node", "the last node"])
 def test_an_alert_has_the_cause(quorate: bool) -> None:
     incidents, about = Incidents(), {**ABOUT, "quorum": {"quorate": quorate}}
-    narrator, picture = Narrator(incidents, Gaps()), picture_of(parsed(failed_stop(quorate=quorate)), about, NOW)
+    narrator, picture = (
+        IncidentReporter(incidents, Downtimes()),
+        picture_of(parsed(failed_stop(quorate=quorate)), about, NOW),
+    )
     for now_ms in (NOW * 1000, NOW * 1000 + LASTING_MS):
         narrator.on_picture(picture, ["chat/all"], lambda _: False, now_ms)
     assert causes(failed_stop())[0] in [each.incident.opening for each in incidents.owed()["chat/all"]]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agents.paths import AgentPaths
+from agents.runner.paths import AgentPaths
 from agents.types import AgentError, AgentId, ExecStatus, OcfCode, OperationResult
 
 

@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from agents import dlm
-from agents.metadata import load
-from agents.paths import AgentPaths, first_existing
+from agents.common.linux import dlm
+from agents.runner.metadata import load
+from agents.runner.paths import AgentPaths, first_existing
 from agents.sdk.contract import perform
-from agents.shipped.dlm import DLM
+from agents.storage.dlm import DLM
 from agents.types import AgentId
 from crm.config import loads
-from crm.daemon.lock_manager import awaited_nodes
-from crm.editing.review import lock_manager
-from crm.tools import dlm_fence
+from crm.daemon.controller.lock_manager import awaited_nodes
+from crm.forecast.review import lock_manager
+from crm.shell.tools import dlm_fence
 
 WAITING = """cluster nodeid 1 quorate 1 ring seq 13 13
 daemon now 412 fence_pid 2318

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from agents.paths import SHIPPED_FENCE, AgentPaths
-from agents.runner import Runner
+from agents.runner.core import Runner
+from agents.runner.paths import SHIPPED_FENCE, AgentPaths
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult
 
 PLUGIN = SHIPPED_FENCE / "fence_vigil_lab"

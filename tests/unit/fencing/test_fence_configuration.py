@@ -5,7 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from agents.types import AgentId
-from fencing.cluster.configuration import read_configuration, where_running
+from crm.core.fencing.configuration import read_configuration, where_running
 
 CIB = """<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id="o-t" name="stonith-timeout" value="90s"/></cluster_property_set></crm_config>
 <nodes><node id="1" uname="n1"/><node id="2" uname="n2"/><node id="3" uname="n3"/></nodes><resources>

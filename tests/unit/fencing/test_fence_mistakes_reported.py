@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from crm.verbs.fence_devices import mistakes
+from crm.admin.verbs.fence.fence_devices import mistakes
 
 CIB = """<cib><configuration><nodes><node id="1" uname="n1"/></nodes><resources>
 <template id="t" class="stonith" type="fence_x"/>

@@ -6,8 +6,8 @@ import pytest
 from lxml import etree
 
 from agents.types import AgentId, ExecStatus, OperationResult
+from crm.core.fencing.configuration import FenceConfiguration, read_configuration
 from fencing.abilities import from_metadata
-from fencing.cluster.configuration import FenceConfiguration, read_configuration
 from fencing.core import Fencer
 from fencing.devices import read
 from fencing.types import Answer, AskWatchdog, Effect, FenceAction, Request, RunDevice

@@ -8,8 +8,8 @@ import pytest
 from test_fencer_core import Room
 
 from agents.types import AgentId, ExecStatus, OperationResult
-from fencing.cluster.configuration import FenceConfiguration
-from fencing.cluster.ways import Known, ways_to_fence
+from crm.core.fencing.configuration import FenceConfiguration
+from crm.core.fencing.fence_methods import Known, ways_to_fence
 from fencing.devices import AgentAbilities, Device, read
 from fencing.power import SWITCHED_OFF, WAS_OFF
 from fencing.power_reports import FIRST_MS, GAP_MS, REFUSALS, TURN_MS, PowerReports, Report, Said

@@ -10,8 +10,8 @@ from test_fencer_core import OK, REFUSED, Room
 from agents.types import AgentId, OperationResult
 from fencing.core import ENVIRONMENT
 from fencing.devices import AgentAbilities, Device, read
-from fencing.due import REPEAT_MS, DueOn, DueOns
 from fencing.history import History
+from fencing.pending_on import REPEAT_MS, PendingOn, PendingOns
 from fencing.topology import Level
 
 LIBRARY = AgentAbilities(library=True)
@@ -145,24 +145,24 @@ def test_a_later_reboot_interrupts_the_on_of_each_outlet() -> None:
     assert room.stopped == ons and room.fencer.switch_on("n2", room.now) == []
 
 
-RECORD = DueOn("n2", ("n1", 100, 1), 5_000, {"a": 60_000, "b": 60_000}, frozenset(("n1",)), several=True, life=7)
+RECORD = PendingOn("n2", ("n1", 100, 1), 5_000, {"a": 60_000, "b": 60_000}, frozenset(("n1",)), several=True, life=7)
 
 
 def test_a_record_keeps_its_age_on_a_member_with_another_clock() -> None:
-    there = DueOn.from_json(RECORD.to_json(6_000), 91_000)
+    there = PendingOn.from_json(RECORD.to_json(6_000), 91_000)
     assert there == replace(RECORD, off_ms=90_000)
     assert there.is_repeated(90_000 + REPEAT_MS - 1) and not there.is_repeated(90_000 + REPEAT_MS)
 
 
 def test_an_old_copy_brings_no_on_back() -> None:
-    due = DueOns(History())
+    due = PendingOns(History())
     for copy in (RECORD.without("a"), RECORD, RECORD.without("b"), RECORD, replace(RECORD, key=("n3", 1, 1), off_ms=1)):
         due.take(copy)
     assert due.open() == []
 
 
 def test_the_second_outlet_is_due_only_while_the_node_stays() -> None:
-    due = DueOns(History())
+    due = PendingOns(History())
     due.take(RECORD.without("a"))
     for members in ({"n2": 7}, {}, {"n2": 8}):
         due.on_members(members)

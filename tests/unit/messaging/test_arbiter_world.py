@@ -13,10 +13,10 @@ from arbiter_world import DEADTIME_MS, INTERVAL_MS, TKO, TwoWinners, World, conf
 
 from messaging.arbiter.core import Answer, Arbiter, Effect, Grant
 from messaging.arbiter.protocol import Hello, Report, Verdict
-from messaging.forecast import forecast, whole
+from messaging.quorum.forecast import forecast, whole
+from messaging.quorum.preference import Contender, Prefer, preferred
 from messaging.tiebreak.arbiter_core import ArbiterClient
 from messaging.tiebreak.arbiter_core import Effect as ClientEffect
-from messaging.tiebreak.preference import Contender, Prefer, preferred
 
 LIFE_MS = 60_000
 

@@ -7,11 +7,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
+from crm.admin.verbs.target import read
+from crm.forecast.rehearsal.faults import Fault
+from crm.forecast.rehearsal.inputs import of_cluster
+from crm.forecast.rehearsal.run import RACE, Rehearser
 from crm.policy.forecast import agent_decides
 from crm.policy.values import base_name
-from crm.rehearsal.faults import Fault
-from crm.rehearsal.question import of_cluster
-from crm.rehearsal.run import RACE, Rehearser
 from crm.simulator.clock import Violation
 from crm.simulator.cluster import sensors
 from crm.simulator.cluster.box import Box
@@ -19,7 +20,6 @@ from crm.simulator.cluster.statements import truth
 from crm.simulator.cluster.statements.terminal import Terminal
 from crm.simulator.cluster.statements.truth import Instance
 from crm.simulator.cluster.world import ClusterWorld
-from crm.verbs.target import read
 
 NOTICED_MS: Final = 3_000
 """Time within which the tie-breaker and the monitors of the agents have missed a host."""

@@ -13,14 +13,14 @@ from typing import Final
 
 from lxml import etree
 
+from crm.admin.verbs import target
 from crm.health.codes import Code
+from crm.health.status.read import read
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.statements import truth
 from crm.simulator.cluster.statements.terminal import Terminal
 from crm.simulator.cluster.world import ClusterWorld
-from crm.verbs import target
-from crm.verbs.status.read import read
 
 _HAS_ROLE: Final = etree.XPath("configuration/resources/*[@id=$name]//nvpair[@name='target-role' and @value=$role]")
 

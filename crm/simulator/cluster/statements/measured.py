@@ -6,14 +6,14 @@ import random
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from crm.commands import nodes, resources
-from crm.commands.command import Command
+from crm.admin.commands import nodes, resources
+from crm.admin.commands.command import Command
+from crm.admin.verbs.target import read
 from crm.simulator.cluster import sensors
 from crm.simulator.cluster.statements import faults, plans, truth
 from crm.simulator.cluster.statements.terminal import Terminal
 from crm.simulator.cluster.world import ClusterWorld
 from crm.simulator.swarm import Mode
-from crm.verbs.target import read
 
 CLONE: Final = "sensors"
 _DEFINITION: Final = """<clone id="sensors"><primitive id="sensor" class="ocf" provider="sim" type="{agent}">

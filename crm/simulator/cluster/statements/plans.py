@@ -10,11 +10,12 @@ from typing import Final
 
 from lxml.etree import _Element
 
-from crm.api.errors import ApiError
-from crm.commands import cluster, nodes, resources
-from crm.commands.command import ANYBODY, Command
-from crm.commands.review import review
-from crm.editing.review.plan import LAST_MOMENT, MEASURING, MIDWAY, VOTES, Step
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands import cluster, nodes, resources
+from crm.admin.commands.command import ANYBODY, Command
+from crm.admin.verbs.target import read
+from crm.forecast.review.command import review
+from crm.forecast.review.plan import LAST_MOMENT, MEASURING, MIDWAY, VOTES, Step
 from crm.policy.forecast import agent_decides, fencing_decides
 from crm.policy.values import base_name
 from crm.simulator.clock import Violation
@@ -23,7 +24,6 @@ from crm.simulator.cluster.statements import truth
 from crm.simulator.cluster.statements.terminal import Terminal
 from crm.simulator.cluster.statements.truth import Instance
 from crm.simulator.cluster.world import ClusterWorld
-from crm.verbs.target import read
 
 RESTART_S: Final = 30
 """Time limit of a restart. One whose stop is blocked would otherwise wait for an hour."""

@@ -8,8 +8,8 @@ from contextlib import AbstractContextManager
 from typing import Any, Final
 from unittest import mock
 
-from crm.api import errors
-from crm.api.errors import ApiError
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.api.server import Call
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.box import Box

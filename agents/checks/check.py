@@ -1,0 +1,121 @@
+"""The values that the daemon exchanges with an inspection, with other members and with its clients."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, fields
+from enum import StrEnum
+from typing import Any, Final
+
+from agents.checks.problem import HostProblem, Unmet
+
+_CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
+MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
+SCRIPTS: Final = (".py", ".sh", ".js", ".mjs", ".jar", ".rb", ".pl", ".php", ".dll")
+"""The endings of files that an interpreter runs."""
+SETTINGS: Final = (".conf", ".cfg", ".cnf", ".ini", ".toml", ".yml", ".yaml", ".env", ".properties")
+
+
+class Topic(StrEnum):
+    """The kind of a check."""
+
+    UNIT = "unit"
+    ADDRESS = "address"
+    FOLDERS = "folders"
+    MACHINE = "machine"
+    DOMAIN = "domain"
+    """A machine with the agent VirtualDomain."""
+    CONTAINER = "container"
+    DATABASE = "database"
+    ROOM = "room"
+    CLIENT = "client"
+    HOLDER = "holder"
+    NODE = "node"
+    """The cluster's own files and daemons."""
+    FENCING = "fencing"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """The conditions of one kind for one primitive. `subject` is empty for those of the cluster itself."""
+
+    kind: str
+    subject: str = ""
+    given: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.kind, self.subject
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """What a check has found on one node."""
+
+    obstacles: Sequence[HostProblem] = ()
+    shared: Mapping[str, str] = field(default_factory=dict)
+    """Values that must be equal on all nodes of the resource."""
+    files: Mapping[str, str] = field(default_factory=dict)
+    """Digests of files that should be equal. "": the file is missing."""
+    listens: Sequence[tuple[str, int]] = ()
+    """Address and port of the resource's TCP sockets. The address "" stands for all."""
+    folders: Sequence[str] = ()
+    """Places of its data that the configuration does not name."""
+    stamps: Mapping[str, str] = field(default_factory=dict)
+    """The `stamp` of each path on which the result depends. The check is repeated when one changes."""
+    answered: Sequence[str] = ()
+    """The URLs at which a client is served."""
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """The marks of `agents.checks.settings`, by path."""
+    settings_since_s: int | None = None
+    """The time of this node's first look at them. 0: it could not note that. None: it does not compare settings."""
+    written: Sequence[str] = ()
+    """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there."""
+    contents: Mapping[str, str] = field(default_factory=dict)
+    """For each place that may only have code: the digests of its present and its recent files, with blanks between."""
+    forwarded: Sequence[int] = ()
+    """The ports of `listens` that an engine forwards to a container. They pass no input rule of a firewall."""
+    own: str = ""
+    """The node's own address in the network of the service's address."""
+    open_on: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    """The ports of the service that no firewall closes, by the node at which this one has tried them."""
+
+    @classmethod
+    def of(cls, sent: Mapping[str, Any]) -> Result:
+        known = {each.name: sent[each.name] for each in fields(cls) if each.name in sent}
+        known["obstacles"] = tuple(map(HostProblem.of, sent.get("obstacles", ())))
+        known["listens"] = tuple((host, port) for host, port in sent.get("listens", ()))
+        return cls(**known)
+
+
+def lacks_network(result: Result) -> bool:
+    """Return whether a node is cut off from an address. Its questions then say nothing about the service."""
+    return any(each.code is Unmet.NO_NETWORK for each in result.obstacles)
+
+
+def is_in(path: str, places: Iterable[str]) -> bool:
+    """Return whether a path is in one of some places, by its name or through a link."""
+    tops = tuple(f"{each.rstrip('/')}/" for each in places)
+    return bool(tops) and (f"{path}/".startswith(tops) or f"{os.path.realpath(path)}/".startswith(tops))
+
+
+def stamp(path: str) -> str:
+    """Return a text that changes with the existence and rights of a path, and with the content of a setting or program.
+
+    The content of other paths does not count, because data change all the time.
+    """
+    try:
+        found = os.lstat(path)
+        if is_link := stat.S_ISLNK(found.st_mode):
+            found = os.stat(path)
+    except (OSError, ValueError):
+        return ""
+    is_setting = path.startswith(_CONFIGURATION) or path.endswith((*SETTINGS, "/resolved.json", *SCRIPTS))
+    is_setting |= stat.S_ISREG(found.st_mode) and bool(found.st_mode & stat.S_IXUSR)
+    return f"{found.st_dev} {found.st_mode} {found.st_uid} {is_link} {found.st_ctime_ns * is_setting}"
+
+
+def stamps(*paths: object) -> dict[str, str]:
+    return {str(each): stamp(str(each)) for each in paths if str(each).startswith("/")}

@@ -1,0 +1,59 @@
+"""Defines the record in which `ocf:vigil:Replication` publishes its last measurement.
+
+The record is a private node attribute. It changes at each monitor, and a public one would make the cluster decide again
+each time. The agent on a standby reads the primary's record, and the status shows those of the standbys.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+from urllib.parse import parse_qsl, urlencode
+
+PREFIX: Final = "measurement-"
+"""Beginning of the attribute's name. The id of the database's primitive follows."""
+
+
+class ReplicationLag(NamedTuple):
+    """State of one database at the time `at_s`, in epoch seconds.
+
+    `source` identifies the primary's stream of changes. `file` and `offset` are the place in it that the primary has
+    written, or that a standby has received. `problem`: why the delay is unknown.
+    """
+
+    at_s: int
+    primary: bool = False
+    source: str = ""
+    file: int = 0
+    offset: int = 0
+    lag_bytes: int | None = None
+    problem: str = ""
+    lag_s: int | None = None
+    flow_s: int | None = None
+    """The lag of folders without the files that are still open, or that cannot be copied."""
+
+    @property
+    def position(self) -> tuple[int, int]:
+        return self.file, self.offset
+
+    def text(self) -> str:
+        """Return the value of the attribute. It has no blanks or quotes."""
+        return urlencode({name: value for name, value in self._asdict().items() if value not in (None, "")})
+
+
+def parse(text: str) -> ReplicationLag | None:
+    """Return the measurement in the value of an attribute; None if it is none."""
+    fields = dict(parse_qsl(text))
+    try:
+        return ReplicationLag(
+            int(fields["at_s"]),
+            fields["primary"] == "True",
+            fields.get("source", ""),
+            int(fields["file"]),
+            int(fields["offset"]),
+            int(fields["lag_bytes"]) if "lag_bytes" in fields else None,
+            fields.get("problem", ""),
+            int(fields["lag_s"]) if "lag_s" in fields else None,
+            int(fields["flow_s"]) if "flow_s" in fields else None,
+        )
+    except (KeyError, ValueError):
+        return None

@@ -1,0 +1,63 @@
+"""Finds the addresses that this machine holds, and a keepalived that could change them."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import Iterable
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from pathlib import Path
+from typing import Final
+
+from agents.common.net import garp
+
+Address = IPv4Address | IPv6Address
+DROP_IN: Final = Path("/etc/systemd/system/keepalived.service.d/replaced-by-vigil.conf")
+"""It exists on a machine that has changed over from keepalived."""
+_LOOPBACK: Final = 1
+
+
+def plain(address: Address) -> Address:
+    """Return an address without its interface."""
+    return ip_address(address.packed)
+
+
+def addresses() -> list[tuple[int, Address]]:
+    """Return each address with the index of its interface. Those on lo belong to a real server, and are left out."""
+    found = (each for family in (socket.AF_INET, socket.AF_INET6) for each in garp.ready_addresses(family))
+    return [(index, ip_address(packed)) for index, packed in found if index != _LOOPBACK]
+
+
+def held(wanted: Iterable[Address], present: Iterable[tuple[int, Address]]) -> dict[Address, int]:
+    """Return the index of the interface for each wanted address that is present. `fe80::1%eth0` counts only on eth0."""
+    places: dict[Address, list[int]] = {}
+    for index, address in present:
+        places.setdefault(address, []).append(index)
+    found = ((each, index) for each in wanted for index in places.get(plain(each), ()))
+    return {each: index for each, index in found if _is_on(index, getattr(each, "scope_id", None))}
+
+
+def _is_on(index: int, nic: str | None) -> bool:
+    """Return whether an interface is `nic`, or that of a virtual hardware address on it. A VLAN is another link."""
+    try:
+        if nic is None or (name := socket.if_indextoname(index)) == nic:
+            return True
+        folder = Path("/sys/class/net", name)
+        kinds = re.findall(r"DEVTYPE=(\w+)", (folder / "uevent").read_text(encoding="utf-8", errors="replace"))
+        return (folder / f"lower_{nic}").exists() and kinds in ([], ["macvlan"])
+    except OSError:  # The interface has gone.
+        return False
+
+
+def keepalived(among: Iterable[int] | None = None) -> list[int]:
+    """Return the processes of keepalived in this network namespace, however they were started."""
+    if among is None:
+        among = (int(each.name) for each in Path("/proc").iterdir() if each.name.isdecimal())
+    found, network = [], Path("/proc/self/ns/net").readlink()
+    for pid in among:
+        with suppress(OSError):  # It has ended, or is a thread of the kernel.
+            program = Path(f"/proc/{pid}/exe").readlink().name.removesuffix(" (deleted)")
+            if program == "keepalived" and Path(f"/proc/{pid}/ns/net").readlink() == network:
+                found.append(pid)
+    return found

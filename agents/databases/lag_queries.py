@@ -1,0 +1,138 @@
+"""Asks Redis, MariaDB and MySQL for the state of their replication. The agent `Replication` uses this.
+
+A question that fails is no answer: it raises `NoAnswer` with the words of the database's client.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Final, NamedTuple
+
+QUESTION_LIMIT_S: Final = 4
+"""Time for one answer. All questions of a monitor have to fit into its timeout."""
+MAX_REASON: Final = 200
+"""Maximum number of characters that are kept of an error."""
+_REDIS_SOCKET: Final = "/var/run/redis/redis.sock"
+_MYSQL_SOCKETS: Final = ("/var/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock", "/run/mysql/mysql.sock")
+"""The usual sockets of Debian, of the upstream agents, and of SUSE."""
+_SYNTAX_ERROR: Final = "ERROR 1064"
+
+
+class NoAnswer(Exception):
+    """The database could not be asked."""
+
+
+class Login(NamedTuple):
+    """The way to a database. Empty values mean the defaults."""
+
+    socket: str
+    user: str
+    password: str
+
+
+class Answer(NamedTuple):
+    """State of a database. `source` and `position`: see `ReplicationLag`. A standby without a source is disconnected.
+
+    `applying_s`: the age of the received change that a standby is applying.
+    """
+
+    primary: bool
+    source: str = ""
+    position: tuple[int, int] = (0, 0)
+    applying_s: int = 0
+
+
+def client_of(service: str) -> str:
+    """Return the program that asks this kind of database."""
+    if service == "redis":
+        return next(filter(shutil.which, ("redis-cli", "valkey-cli")), "redis-cli")
+    names = ("mysql", "mariadb") if service == "mysql" else ("mariadb", "mysql")
+    return next((name for name in names if shutil.which(name)), service)
+
+
+def ask(service: str, login: Login) -> Answer:
+    """Return the state of the local database. Raise NoAnswer."""
+    try:
+        return _redis(login) if service == "redis" else _mysql(client_of(service), login)
+    except (KeyError, ValueError) as error:
+        raise NoAnswer(f"the answer of {service} has a missing or unexpected value: {error}") from None
+
+
+def _redis(login: Login) -> Answer:
+    user = ("--user", login.user) if login.user else ()
+    command = (client_of("redis"), "-s", login.socket or _REDIS_SOCKET, *user, "INFO", "replication")
+    said = _run(command, "REDISCLI_AUTH", login.password)
+    info = _fields(said)
+    if "role" not in info:  # The client prints an error of the server like an answer, and succeeds.
+        raise NoAnswer(_last_line(said))
+    if info["role"] == "master":
+        return Answer(True, info["master_replid"], (0, int(info["master_repl_offset"])))
+    if info["master_link_status"] != "up":
+        return Answer(False)
+    return Answer(False, info["master_replid"], (0, int(info["slave_repl_offset"])))
+
+
+def _mysql(client: str, login: Login) -> Answer:
+    socket = login.socket or next((each for each in _MYSQL_SOCKETS if Path(each).exists()), "")
+    command = (client, *(("-S", socket) if socket else ()), *(("-u", login.user) if login.user else ()), "--vertical")
+
+    def query(statement: str, renamed: str = "") -> dict[str, str]:
+        """Return the first row. MySQL 8.4 knows only the `renamed` statement, with new names for the columns."""
+        try:
+            return _fields(_run((*command, "-e", statement), "MYSQL_PWD", login.password))
+        except NoAnswer as error:
+            if not renamed or _SYNTAX_ERROR not in str(error):
+                raise
+        row = query(renamed)
+        return {name.replace("Source", "Master").replace("Replica_", "Slave_"): value for name, value in row.items()}
+
+    server = query("SELECT @@global.read_only AS standby, @@global.server_id AS id")
+    if server["standby"] in ("0", "OFF"):  # MariaDB 12 answers with words, and has several for "on".
+        log = query("SHOW MASTER STATUS", "SHOW BINARY LOG STATUS")
+        if not log:
+            raise NoAnswer("the database writes no binary log")
+        return Answer(True, server["id"], _place(log["File"], log["Position"]))
+    status = query("SHOW SLAVE STATUS", "SHOW REPLICA STATUS")
+    if status.get("Slave_IO_Running") != "Yes" or status["Seconds_Behind_Master"] == "NULL":
+        return Answer(False)
+    received = _place(status["Master_Log_File"], status["Read_Master_Log_Pos"])
+    return Answer(False, status["Master_Server_Id"], received, int(status["Seconds_Behind_Master"]))
+
+
+def _place(file: str, offset: str) -> tuple[int, int]:
+    """Return a place in the binary log, whose files have names such as `bin.000012`."""
+    return int(file.rpartition(".")[2] or 0), int(offset)
+
+
+def _run(command: tuple[str, ...], variable: str, password: str) -> str:
+    """Return the output of a client. It gets the password in a variable, which other users cannot read."""
+    try:
+        ended = subprocess.run(
+            command,
+            env={**os.environ, variable: password} if password else None,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=QUESTION_LIMIT_S,
+        )
+    except subprocess.TimeoutExpired:
+        raise NoAnswer(f"no answer within {QUESTION_LIMIT_S} s") from None
+    except OSError as error:
+        raise NoAnswer(f"{command[0]}: {error.strerror}") from None
+    if ended.returncode != 0:
+        raise NoAnswer(_last_line(ended.stderr or ended.stdout))
+    return ended.stdout
+
+
+def _fields(text: str) -> dict[str, str]:
+    """Return the first value of each name in lines such as `name:value` or `   Name: value`."""
+    return dict(reversed(re.findall(r"^ *(\w+): *(.*)$", text, re.MULTILINE)))
+
+
+def _last_line(text: str) -> str:
+    return text.strip().rpartition("\n")[2][:MAX_REASON] or "no answer"

@@ -1,0 +1,64 @@
+"""Checks that a machine can hold the address of a database, and can find the other servers."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import socket
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+
+from agents.checks.port_probe import CLOSED, MAX_TRIED, how_to_open, knock
+from agents.checks.problem import HostProblem, Unmet
+from agents.databases.setup.job import Job
+from agents.keeper import links
+from agents.runner.host import own_addresses
+
+
+def network_of(ip: str) -> str:
+    """Return the network of this machine that contains an address, else ""."""
+    return next((str(each.network) for each in own_addresses() if ipaddress.ip_address(ip) in each.network), "")
+
+
+def problems(job: Job) -> Iterator[str]:
+    wanted, own = ipaddress.ip_address(job.ip), own_addresses()
+    if any(each.ip == wanted for each in own):
+        yield f"it has the address {wanted}; the database needs an unused one"
+    elif not network_of(job.ip):
+        yield f"{wanted} is in none of its networks ({', '.join(dict.fromkeys(str(each.network) for each in own))})"
+    yield from map(str, unknown_names(name for name in job.servers if name != job.node))
+
+
+def closed_ports(job: Job, ports: Sequence[str], *, by_name: bool = False) -> Iterator[str]:
+    """Yield the ports that a firewall of another server closes, on the way that the replication takes."""
+    hosts: links.Hosts = {}
+    with suppress(OSError):
+        hosts = {} if by_name else links.hosts_in(json.loads(Path(job.run_dir, "resolved.json").read_bytes()))
+    others = {name: [*hosts.get(name, {}).values(), name][0] for name in job.servers if name != job.node}
+    doors = [(name, int(port)) for name in others for port in ports if port.isdecimal()]
+    with ThreadPoolExecutor(MAX_TRIED) as threads:
+        answers = threads.map(lambda door: knock(socket.SOCK_STREAM, "", others[door[0]], door[1]), doors)
+    closed = {door: CLOSED[answer] for door, answer in zip(doors, answers, strict=True) if answer in CLOSED}
+    for name in others:
+        if own := {port: verb for (node, port), verb in closed.items() if node == name}:
+            named = f"port{'s' * (len(own) > 1)} {' and '.join(map(str, own))}"
+            verb = next(iter(own.values()))
+            yield f"the firewall of {name} {verb} its packets to TCP {named}; on {name}, {how_to_open(own)}"
+
+
+def unknown_names(names: Iterable[str]) -> Iterator[HostProblem]:
+    for name in (each for each in names if not _addresses_of(each)):
+        yield HostProblem(
+            Unmet.NAME_UNKNOWN, f"it finds no address for the name {name}", "add it to /etc/hosts", about=name
+        )
+
+
+def _addresses_of(name: str) -> list[str]:
+    """Return the addresses of another machine."""
+    try:
+        found = {str(each[4][0]) for each in socket.getaddrinfo(name, None)}
+    except OSError:
+        return []
+    return sorted(each for each in found if not ipaddress.ip_address(each).is_loopback)

@@ -1,0 +1,267 @@
+"""Prepares Redis or Valkey for `ocf:heartbeat:redis`.
+
+That agent promotes any server at the first start. So all of them get the data beforehand.
+"""
+
+from __future__ import annotations
+
+import glob
+import re
+import shlex
+import shutil
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from agents.checks.check import Result, stamps
+from agents.checks.config_test import Test
+from agents.checks.problem import Cause, HostProblem, Unmet
+from agents.checks.settings import Settings
+from agents.databases.setup import redis_log
+from agents.databases.setup.job import Found, Job
+from agents.databases.setup.server import ENABLED_UNITS, Server, reach, started_at_boot
+from agents.runner.host import StepError, need, run
+
+ETC = Path("/etc")
+_CONFIGS: Final = ("{0}/{0}.conf", "{0}.conf", "{0}/default.conf")
+"""Debian and RHEL, RHEL 8, and SUSE."""
+_ERROR: Final = re.compile(r"(\(error\) )?[A-Z]{3,} .*")
+"""Before version 6.2, the client has no exit code for an error."""
+MAX_INCLUDES: Final = 8
+"""Depth of files that include each other."""
+_PLAIN: Final = re.compile(r"""[^\s"'\\]*""")
+"""The agent takes the password from the file as it stands, so it must not need quotes."""
+_SETTINGS: Final = """# The cluster starts Redis with this file. Your own settings belong into the included one.
+include {theirs}
+dir {folder}
+bind {addresses}
+requirepass {password}
+masterauth {password}
+supervised no
+appendonly yes
+repl-diskless-sync-delay 0
+# A server takes no write before the cluster promotes it. The agent knows this name.
+replicaof no-such-master {port}
+"""
+
+
+def settings(path: Path, depth: int = 0) -> dict[str, str]:
+    """Return the last value of each directive that has one word."""
+    if depth > MAX_INCLUDES:
+        raise StepError(f"{path} is included more than {MAX_INCLUDES} levels deep")
+    found: dict[str, str] = {}
+    for number, line in enumerate(path.read_text(encoding="utf-8-sig", errors="replace").splitlines(), 1):
+        try:
+            words = [] if line.lstrip().startswith("#") else shlex.split(line)
+        except ValueError:
+            raise StepError(f"{path}, line {number}: expected a closing quote") from None
+        match words:
+            case [name, pattern] if name.lower() == "include":
+                for each in sorted(glob.glob(pattern)):  # noqa: PTH207 - the pattern is absolute
+                    found |= settings(Path(each), depth + 1)
+            case [name, value]:
+                found[name.lower()] = value
+    return found
+
+
+def _configs(product: str) -> list[Path]:
+    return [path for each in _CONFIGS if (path := ETC / each.format(product)).is_file()]
+
+
+def _product() -> str:
+    """Return the beginning of the names of programs, user and units. Valkey may have links with Redis's names."""
+    found = shutil.which("redis-server")
+    is_redis = found and "valkey" not in Path(found).resolve().name and (_configs("redis") or not _configs("valkey"))
+    return "valkey" if shutil.which("valkey-server") and not is_redis else "redis"
+
+
+def _theirs() -> Path:
+    return next(iter(_configs(_product())), ETC / _CONFIGS[0].format(_product()))
+
+
+def _ours() -> Path:
+    return ETC / _product() / "vigil.conf"
+
+
+def _version(program: str = "") -> str:
+    return "".join(re.findall(r" v=(\d+\.\d+)", run(program or f"{_product()}-server", "--version")))
+
+
+def _server() -> Server:
+    own = settings(_theirs())
+    folder = Path(own.get("dir", "."))
+    if not folder.is_absolute() or folder.name in ("", "tmp", "lib", "var", "srv"):
+        raise StepError(
+            f"{_theirs()} has no folder of its own for the data; expected a line such as:  dir /var/lib/redis"
+        )
+    name = _product()
+    units = (f"{name}-server", name, f"{name}@{_theirs().stem}")
+    return Server((f"{name}-server", "redis-server"), name, folder, own.get("port", "6379"), units)
+
+
+def _in_use() -> Path:
+    """Return the file with which the data were last written. Ours exists only once the log of changes does."""
+    return _ours() if _ours().exists() else _theirs()
+
+
+def _ask(server: Server, *words: str) -> str:
+    failure = None
+    for path in dict.fromkeys((_in_use(), _theirs())):
+        own = settings(path)
+        login = {"REDISCLI_AUTH": own["requirepass"]} if own.get("requirepass") else {}
+        try:
+            if not _ERROR.match(said := run(f"{_product()}-cli", "-p", server.port, *words, variables=login)):
+                return said
+            failure = StepError(said)
+        except StepError as obstacle:
+            failure = obstacle
+    raise StepError(f"Redis does not answer on 127.0.0.1 with the password of {_theirs()}: {failure}")
+
+
+def inspect(job: Job) -> Found:
+    product = _product()
+    need(
+        dict.fromkeys(
+            (f"{product}-server", f"{product}-cli"), f"{product}-server" if shutil.which("apt-get") else product
+        ),
+        "redis",
+    )
+    if not _theirs().is_file():
+        raise StepError(f"it lacks {_theirs()}. On SUSE, copy default.conf.example to default.conf")
+    server, own = _server(), settings(_theirs())
+    problems = [*server.problems(), *_wrong_settings(own, _theirs())]
+    running = bool(server.processes())
+    used = "keys=" in _ask(server, "info", "keyspace") if running else _has_keys(server.folder)
+    shared = {"version": _version(), "folder": str(server.folder), "port": server.port, "config": str(_ours())}
+    shared |= {each: str(shutil.which(f"{product}-{each}")) for each in ("server", "cli")} | {"user": server.user}
+    return Found(problems, shared, used, running)
+
+
+def _wrong_settings(own: Mapping[str, str], file: Path) -> Iterator[str]:
+    if not _PLAIN.fullmatch(own.get("requirepass", "")):
+        yield Cause(
+            f"the agent cannot read requirepass of {file}; expected no space, quote or backslash", "requirepass"
+        )
+    if own.get("cluster-enabled") == "yes":
+        yield Cause(f"{file} enables Redis Cluster, which has a failover of its own", "cluster-enabled")
+
+
+def processes(parameters: Mapping[str, str]) -> list[int]:
+    folder = settings(Path(parameters.get("config") or _theirs())).get("dir", "")
+    return Server(("redis-server", "valkey-server"), "", Path(folder), "", ()).processes() if folder else []
+
+
+def lasting(parameters: Mapping[str, str]) -> Result:
+    """Inspect a server that the cluster runs with these parameters."""
+    programs = parameters.get("bin", "redis-server"), parameters.get("client_bin", "redis-cli")
+    need(dict.fromkeys(programs, f"{_product()}-server" if shutil.which("apt-get") else _product()))
+    own = settings(file := Path(parameters.get("config") or _theirs()))
+    found = [HostProblem(Unmet.BAD_SETTING, text) for text in _wrong_settings(own, file)]
+    found += started_at_boot(*_server().units) if file == _ours() else ()
+    return Result(
+        found,
+        {"the version": _version(programs[0]), "the port": own.get("port", "6379")},
+        folders=[own["dir"]] if own.get("dir", "").startswith("/") else (),
+        stamps=stamps(ENABLED_UNITS, file, _theirs(), *map(shutil.which, programs)),
+    )
+
+
+@contextmanager
+def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]]:
+    """Yield the settings and their test.
+
+    Redis has no option for a test. But it ends at the first wrong line, and names it. So it gets a wrong last line.
+    """
+    file = parameters.get("config") or str(_theirs())
+    words = (parameters.get("bin", "redis-server"), file, "--end-of-test", "1")
+    test = Test(words, parameters.get("user", _product()), passed=">>> 'end-of-test")
+    yield Settings(lambda path: path == str(_ours())).add([file]), test
+
+
+def repair_log() -> str:
+    """Let a stopped server start after a power cut. Return what was done, if anything."""
+    if not _theirs().is_file():
+        return ""
+    server = _server()
+    log = redis_log.newest(server.folder, settings(_in_use()))
+    if not log.is_file() or server.processes() or not (zeros := redis_log.trim(log)):
+        return ""
+    return f"removed {zeros} zero bytes that a power cut has left at the end of {log}"
+
+
+def _has_keys(folder: Path) -> bool:
+    files = (each for each in folder.rglob("*") if each.is_file() and each.stat().st_size)
+    try:
+        check = f"{_product()}-check-rdb"
+        return any("] 0 keys read" not in run(check, each) for each in files if each.suffix != ".manifest")
+    except StepError:  # It is a log of changes, or damaged.
+        return True
+
+
+def offer(job: Job) -> str:
+    server = _server()
+    if not server.processes():
+        snapshot = server.folder / settings(_theirs()).get("dbfilename", "dump.rdb")
+        if _ours().exists() and snapshot.exists():  # It is newer than the log if Redis has run without our file since.
+            snapshot.with_name(f"{snapshot.name}.before-vigil.{time.time_ns()}").hardlink_to(snapshot)
+        _start(server, _in_use())
+    # Only a running server can begin the log. One that starts with `appendonly` ignores its snapshot, and is empty.
+    _ask(server, "config", "set", "appendonly", "yes")
+    _wait_for_log(server)
+    server.stop()
+    password = settings(_theirs()).get("requirepass") or settings(_in_use()).get("requirepass") or job.password
+    _configure(server, password)
+    # It refuses writes, which the copies could miss.
+    _start(server, _ours(), "--min-replicas-to-write", str(len(job.servers) + 1), "--min-replicas-max-lag", "1")
+    _ask(server, "replicaof", "no", "one")
+    return password
+
+
+def copy(job: Job) -> None:
+    server = _server()
+    reach(job.servers[0], server.port)
+    server.stop()
+    server.set_aside()
+    _configure(server, job.password)
+    _start(server, _ours(), "--replicaof", job.servers[0], server.port)
+    server.wait(lambda: "master_link_status:up" in _ask(server, "info", "replication"), _log())
+    _wait_for_log(server)
+
+
+def finish(job: Job) -> None:
+    if _ours().exists():
+        _server().stop()
+
+
+def _configure(server: Server, password: str) -> None:
+    folder = shlex.quote(str(server.folder))
+    addresses = "* -::*" if tuple(map(int, _version().split("."))) >= (6, 2) else "0.0.0.0"
+    _ours().parent.mkdir(exist_ok=True)
+    server.write(
+        _ours(),
+        _SETTINGS.format(addresses=addresses, theirs=_theirs(), folder=folder, password=password, port=server.port),
+    )
+
+
+def _start(server: Server, config: Path, *options: str) -> None:
+    server.own(server.folder, 0o750)
+    server.own(Path("/run", _product()))
+    server.start(server.programs[0], str(config), "--daemonize", "no", *options)
+    server.wait(lambda: "loading:0" in _ask(server, "info", "persistence").split(), _log())
+
+
+def _wait_for_log(server: Server) -> None:
+    def state() -> set[str]:
+        return set(_ask(server, "info", "persistence").split())
+
+    done = {"aof_enabled:1", "aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"}
+    failed = "aof_last_bgrewrite_status:err"
+    server.wait(lambda: done <= (now := state()) or failed in now, _log())
+    if failed in state():
+        raise StepError(f"Redis cannot write its log of changes to {server.folder}; {_log()} says why")
+
+
+def _log() -> str:
+    return settings(_theirs()).get("logfile") or "its log"

@@ -1,0 +1,286 @@
+"""Reads and writes the record and the node attributes of one database, through the local API.
+
+The command-line tools cannot replace a value only if it is unchanged, and each call would start a process.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import cached_property, lru_cache
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+from xml.etree import ElementTree
+
+from agents.common.formats import replication_lag, replication_record
+from agents.common.formats.replica_status import ATTRIBUTE as SIGHT
+from agents.common.formats.replication_record import Condition, ReplicationRecord
+from agents.common.ipc import errors
+from agents.common.ipc.client import Client
+from agents.common.ipc.errors import ApiError
+from agents.keeper import facts, links, rules
+from agents.keeper.account import privileged
+from agents.keeper.facts import Report
+from agents.keeper.parameters import CommonParameters
+from agents.sdk import AgentFailure
+
+TIMEOUT_S: Final = 10.0
+LINKS_S: Final = 1.0
+"""Time between two questions about the links, if there are several."""
+RULES_S: Final = 5.0
+"""A rule about the time can begin or end a maintenance. The keeper notices that within this time."""
+
+
+class NotNow(AgentFailure):
+    """The cluster does not answer, or cannot agree on a change at present."""
+
+
+class NoQuorum(NotNow):
+    """It is of no use to wait for this: the cluster wants to stop the resources of this node."""
+
+
+class Breach(NotNow):
+    """A keeper was about to store a record that breaks the invariant. That is a fault of Vigil. Nothing is stored."""
+
+
+class Replaying(NotNow):
+    """A server works on its log. That may take hours, and is no failure."""
+
+
+class Outpaced(Replaying):
+    """Another copy is ready for the promotion. The cluster can turn to it only when this action has ended."""
+
+
+class Unsaved(NotNow):
+    """A change is in effect, but some members cannot save it. `details`: those of `errors.UNSAVED`."""
+
+    def __init__(self, message: str, details: Mapping[str, Any] | None = None) -> None:
+        super().__init__(message)
+        self.details = details or _details_of_older_daemon(message)
+
+
+def _details_of_older_daemon(message: str) -> dict[str, Any]:
+    """Read the sentence of a daemon before 0.4.0. Each of its words may be a member: too many only refuse a record."""
+    return {"members": re.findall(r"[\w.-]*\w", message), "quorum_lost": "has lost its quorum" in message}
+
+
+class View(NamedTuple):
+    """The cluster at one moment. `version`: that of the CIB. `own`: the transient attributes of this node.
+
+    `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
+    `maintenance`: the cluster leaves the database alone on this node. `void`: the CIB has no record, or one from before
+    the resource was removed. `values`: the transient attributes of each node that have the resource in their name.
+    """
+
+    nodes: tuple[str, ...]
+    present: frozenset[str]
+    stored: ReplicationRecord | None
+    version: str
+    reports: Mapping[str, Report]
+    own: Mapping[str, str]
+    doubtful: bool = False
+    restored: frozenset[str] = frozenset()
+    maintenance: bool = False
+    void: bool = False
+    values: Mapping[str, Mapping[str, str]] = {}
+
+
+class Cluster:
+    """Each method can raise NotNow."""
+
+    def __init__(self, given: CommonParameters, client: Client | None = None) -> None:
+        self._given = given
+        self._client = client or Client(timeout_s=TIMEOUT_S)
+        self._property = replication_record.PROPERTY.format(given.instance)
+        self._set = replication_record.PROPERTY_SET.format(given.instance)
+        self._report = f"{given.instance}-report"
+        self._maintenance = ("", 0.0), False
+        self._links, self._links_due_s = links.Links(), 0.0
+        self._known_hosts: links.Hosts | None = None
+
+    def view(self) -> View:
+        answer, self._known_hosts = self._everything(), None
+        membership, values, version = answer["membership"], answer["values"], answer["version"]
+        text = _value_in(answer["xml"], self._set, self._property)
+        name = replication_record.TAKE_OVER.format(self._given.instance)
+        restored = frozenset(
+            node for node in membership["group"] if values.get(node, {}).get(name) == replication_record.RESTORE
+        )
+        stored, doubtful = replication_record.parse(text), replication_record.DOUBTFUL in text.split()
+        texts = {node: values.get(node, {}).get(self._report, "") for node in membership["group"]}
+        reports = {node: report for node, text in texts.items() if (report := facts.parse_report(text))}
+        own = values.get(self._given.node, {})
+        view = View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
+        void = stored is None or replication_record.VOID in text.split()
+        return view._replace(maintenance=self._is_in_maintenance(version), void=void, values=values)
+
+    def _everything(self) -> Any:
+        """Return the answer to `keeper.view`."""
+        try:
+            with privileged():
+                return self._client.call("keeper.view", resource=self._given.instance)
+        except ApiError as error:
+            if error.code != errors.UNKNOWN_METHOD:
+                raise NotNow(error.message) from None
+        # The daemon is older than 0.5.0. The reports come before the CIB, so that none is newer than an intact one.
+        membership, attributes = self._call("membership"), self._call("attribute.query", lifetime="reboot", held=True)
+        return {"membership": membership, **attributes, **self._call("cib.query", scope="crm_config")}
+
+    def _is_in_maintenance(self, version: str) -> bool:
+        occasion = version.rpartition(".")[0], time.monotonic() // RULES_S
+        if occasion != self._maintenance[0]:
+            try:
+                with privileged():
+                    holds = self._client.call("maintenance.holds", resource=self._given.instance)["holds"]
+            except ApiError as error:
+                if error.code != errors.UNKNOWN_METHOD:
+                    raise NotNow(error.message) from None
+                holds = False  # The daemon is still that of 0.3.0, whose keepers never paused.
+            self._maintenance = occasion, holds
+        return self._maintenance[1]
+
+    def addresses(self) -> dict[str, str]:
+        """Return the address for replication of each node: the one on the best link that works."""
+        return {node: found[0] for node, found in self.usable_addresses().items()}
+
+    def usable_addresses(self) -> dict[str, list[str]]:
+        """Return the addresses at which each node can be reached now, the best first."""
+        hosts, now_s = self._hosts(), time.monotonic()
+        if any(len(each) > 1 for each in hosts.values()) and now_s >= self._links_due_s:
+            self._links_due_s = now_s + LINKS_S
+            with suppress(NotNow):  # The last answer stays.
+                self._links.see(self._call("messaging.query", name="links"), now_s)
+        return {node: self._links.usable(node, own, now_s) for node, own in hosts.items()}
+
+    def all_addresses(self) -> dict[str, list[str]]:
+        """Return every address with which each node may replicate."""
+        return {node: list(own.values()) for node, own in self._hosts().items()}
+
+    def cut_addresses(self) -> list[str]:
+        """Return the addresses of the other nodes on links that were cut at the last `usable_addresses`."""
+        return self._links.cut(self._hosts())
+
+    def _hosts(self) -> links.Hosts:
+        """Return the addresses as they were at the last `view`, which every round begins with."""
+        if self._known_hosts is None:
+            with privileged():
+                found = _hosts_in(self._resolved.read_bytes())
+            self._known_hosts = found | {node: {-1: each} for node, each in self._given.given_addresses.items()}
+        return self._known_hosts
+
+    @cached_property
+    def _resolved(self) -> Path:
+        return Path(self._client.path).with_name("resolved.json")
+
+    def succeed(self, last: ReplicationRecord | None, new: ReplicationRecord, view: View) -> None:
+        """Store the successor of the newest record that this node knows, if it keeps the invariant."""
+        if why := rules.breach(self._given.node, last, new):
+            after = last.text() if last else "none"
+            raise Breach(f"internal error: the record {new.text()} is not stored after {after}, because {why}")
+        self.store(new, view)
+
+    def store(self, new: ReplicationRecord, view: View) -> None:
+        """Replace the record of a view. Return only if it is on the disk of a node in each group that could go on."""
+        before = self._bound()
+        holder = ElementTree.Element("cluster_property_set", id=self._set)
+        ElementTree.SubElement(
+            holder, "nvpair", id=f"{self._set}-{self._property}", name=self._property, value=new.text()
+        )
+        try:
+            answer = self._call(
+                "cib.apply",
+                operation="modify",
+                scope="crm_config",
+                xml=ElementTree.tostring(holder, encoding="unicode"),
+                allow_create=True,
+                if_version=view.version,
+                client=f"ocf:vigil:{self._given.product}",
+            )
+            doubted = any(item["code"] == "no-quorum" for item in answer["items"])
+        except Unsaved as error:
+            # This node's notes stand in for its own disk.
+            named = set(error.details["members"]).intersection(view.nodes)
+            lacking = (named | set(view.nodes) - view.present) - {self._given.node}
+            if not named or error.details["quorum_lost"] or not rules.is_saved_enough(view.nodes, lacking):
+                raise
+            doubted = False
+        if doubted or self._bound() != before or replication_record.parse(self._stored()[0]) != new:
+            raise NotNow("the members have changed while the record was stored")
+
+    def publish(
+        self,
+        view: View,
+        report: Report,
+        condition: Condition | None = None,
+        score: str = "",
+        details: str = "",
+        warnings: Mapping[str, str] | None = None,
+        sight: str = "",
+    ) -> None:
+        """Set the attributes of this node that differ from the view. Empty values delete them."""
+        name = self._given.instance
+        for each in replication_record.WARNINGS:
+            self.set(view, each.format(name), (warnings or {}).get(each, ""))
+        self.set(view, self._report, facts.text_of(report), private=True)
+        self.set(view, f"{replication_lag.PREFIX}{name}", details, private=True)
+        public = [(f"master-{name}", score), (replication_record.CONDITION.format(name), condition or "")]
+        # The score causes a demotion. Members have to know by then that a failure is its reason.
+        for attribute, value in reversed(public) if condition is Condition.FAILED else public:
+            self.set(view, attribute, value)
+        self.set(view, SIGHT.format(name), sight, private=True)
+
+    def set(self, view: View, name: str, value: str, *, private: bool = False) -> None:
+        if view.own.get(name, "") != value:
+            self._call("attribute.update", node=self._given.node, name=name, value=value or None, private=private)
+
+    def forget(self, node: str, name: str) -> None:
+        self._call("attribute.update", node=node, name=name, value=None)
+
+    def _stored(self) -> tuple[str, str]:
+        answer = self._call("cib.query", scope="crm_config")
+        return _value_in(answer["xml"], self._set, self._property), answer["version"]
+
+    def _bound(self) -> str:
+        """Return the id of the present membership, if a change binds all nodes."""
+        membership = self._call("membership")
+        nodes, present = _nodes(membership), membership["group"]
+        if not membership["quorate"]:
+            raise NoQuorum("this node has no quorum")
+        if not rules.binds(nodes, present, ()) and not rules.binds(nodes, present, self.off()):
+            raise NotNow(f"the fencing of {', '.join(sorted(set(nodes) - set(present)))} is not confirmed")
+        return str(membership["view"])
+
+    def off(self) -> list[str]:
+        """Return the nodes that are fenced, or have left cleanly."""
+        # The first part keeps the query from failing if there are none.
+        xpath = "/cib/configuration/nodes | /cib/status/node_state[@expected='down'][@crmd='offline']"
+        found = ElementTree.fromstring(self._call("cib.query", xpath=xpath)["xml"])
+        return [each.get("uname", "") for each in found.iter("node_state")]
+
+    def _call(self, method: str, **parameters: Any) -> Any:
+        try:
+            with privileged():
+                return self._client.call(method, **parameters)
+        except ApiError as error:
+            if error.code == errors.UNSAVED:
+                raise Unsaved(error.message, error.details) from None
+            raise NotNow(error.message) from None
+
+
+@lru_cache(maxsize=1)
+def _value_in(properties: str, holder: str, name: str) -> str:
+    pair = ElementTree.fromstring(properties).find(f"*[@id='{holder}']/nvpair[@name='{name}']")
+    return "" if pair is None else pair.get("value", "")
+
+
+@lru_cache(maxsize=1)
+def _hosts_in(resolved: bytes) -> links.Hosts:
+    return links.hosts_in(json.loads(resolved))
+
+
+def _nodes(membership: Any) -> tuple[str, ...]:
+    """Return all nodes but the remote ones, whose id is their name."""
+    return tuple(node["name"] for node in membership["nodes"] if node["id"].isdecimal())

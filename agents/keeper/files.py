@@ -1,0 +1,81 @@
+"""Reads and writes the files of a keeper, and keeps its notes."""
+
+from __future__ import annotations
+
+import os
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from agents.keeper import facts
+from agents.keeper.facts import Notes
+from agents.sdk import NotInstalled
+
+DECIDED: Final = "decided: "
+"""The beginning of a line in the log that gives a condition with its evidence."""
+
+
+class Notebook:
+    def __init__(self, folder: Path) -> None:
+        self._notes_file = folder / "notes.json"
+        self._notes: Notes | None = None
+
+    @property
+    def notes(self) -> Notes:
+        if self._notes is None:
+            file = self._notes_file
+            self._notes = facts.parse_notes(read(file)) if file.exists() else Notes()
+            if self._notes is None:
+                raise NotInstalled(f"{file} is damaged. Remove it; the other nodes have what it said")
+        return self._notes
+
+    def note(self, notes: Notes) -> None:
+        if notes != self.notes:
+            write(self._notes_file, facts.text_of(notes))
+            self._notes = notes
+
+    def note_past(self, past: facts.Past) -> None:
+        self.note(self.notes._replace(past=past))
+
+
+def entries(folder: Path) -> list[Path]:
+    return sorted(folder.iterdir()) if folder.exists() else []
+
+
+def read(path: Path) -> str:
+    """Return the text of a file; empty if it does not exist."""
+    try:
+        return path.read_text(encoding="utf-8", errors="surrogateescape")
+    except FileNotFoundError:
+        return ""
+
+
+def last_lines(path: Path, most_bytes: int = 8192) -> list[str]:
+    """Return the end of a log without the keeper's decisions. They follow a server's error, and would hide it."""
+    with path.open("rb") as file:
+        file.seek(max(0, path.stat().st_size - most_bytes))
+        return [each for each in file.read().decode(errors="replace").splitlines() if f"vigil: {DECIDED}" not in each]
+
+
+def log(path: Path, text: str) -> None:
+    with suppress(OSError), path.open("a", encoding="utf-8", errors="replace") as file:
+        file.write(f"{time.strftime('%F %T %Z')} vigil: {text}\n")
+
+
+def write(path: Path, text: str) -> None:
+    """Replace a file. A power cut leaves the old or the new one, and the new one after this has returned."""
+    path = path.resolve()
+    # pg_basebackup and pg_rewind skip files with this prefix.
+    new = path.with_name(f"pgsql_tmp.{path.name}")
+    new.touch(path.stat().st_mode & 0o777 if path.exists() else path.parent.stat().st_mode & 0o640)
+    with new.open("w", encoding="utf-8", errors="surrogateescape") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file)
+    new.replace(path)
+    folder = os.open(path.parent, os.O_RDONLY)
+    try:
+        os.fsync(folder)
+    finally:
+        os.close(folder)

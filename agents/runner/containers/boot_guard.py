@@ -1,0 +1,94 @@
+"""Keeps Docker from starting a unit's containers after a power cut during the unit's start.
+
+Theory of operation. The start creates the containers with their restart policies, and the cluster can switch these off
+only afterwards. Docker starts such containers before it answers any command. So a guard is on the disk during that
+time: a unit that runs before Docker. After a boot it switches the policies off in Docker's files, and removes itself.
+
+Docker does not document these files. `tests/storage/test_docker.py` tries the real ones.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from pathlib import Path
+from typing import Final
+
+from agents.common.code_root import CODE_ROOT
+from agents.common.linux import atomic_text
+from agents.runner.containers.container_names import Named
+
+UNITS: Final = Path("/etc/systemd/system")
+BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
+SETTINGS: Final = Path("/etc/docker/daemon.json")
+_FACTS: Final = "X-Vigil="
+_PROGRAM: Final = f"import sys; sys.path.insert(0, sys.argv[1]); import {__name__} as boot; boot.carry_out(sys.argv[2])"
+_UNIT: Final = """\
+[Unit]
+Description=Keep Docker from starting containers of the cluster
+Before=docker.service
+RequiresMountsFor="{root}"
+{facts}
+[Service]
+Type=oneshot
+ExecStart="{python}" -I -S -c "{program}" "{code}" %n
+"""
+
+
+def guard(unit: str, named: Sequence[Named], root: str) -> None:
+    """Put the guard on the disk. `root`: Docker's folder; "" if Docker has not told it. Raise OSError."""
+    root, file = root or _configured_root(), _file(unit)
+    facts = json.dumps({"boot": BOOT_ID.read_text("ascii"), "root": root, "named": [asdict(each) for each in named]})
+    paths = {"root": root, "python": sys.executable, "code": str(CODE_ROOT)}
+    escaped = {name: path.replace("%", "%%") for name, path in paths.items()}
+    (link := _link(file)).parent.mkdir(exist_ok=True)
+    atomic_text.write(file, _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, **escaped))
+    with suppress(FileExistsError):
+        link.symlink_to(file)
+    atomic_text.flush(link.parent)
+
+
+def release(unit: str) -> None:
+    _remove(_file(unit))
+
+
+def carry_out(name: str) -> None:
+    """Do the work of the guard with this name, if it is from an earlier boot. Docker has not run since then."""
+    if not (file := UNITS / name).exists():  # systemd remembers a removed unit until its next reload.
+        return
+    facts = json.loads(file.read_text("utf-8").partition(_FACTS)[2].partition("\n")[0])
+    if facts["boot"] != BOOT_ID.read_text("ascii"):
+        for folder in Path(facts["root"]).glob("containers/*"):
+            with suppress(FileNotFoundError, ValueError):  # Docker cannot load a torn container either.
+                _disarm(folder, [Named(**each) for each in facts["named"]])
+        _remove(file)
+
+
+def _disarm(folder: Path, named: Sequence[Named]) -> None:
+    found, file = json.loads((folder / "config.v2.json").read_bytes()), folder / "hostconfig.json"
+    name, labels = found["Name"].removeprefix("/"), found["Config"].get("Labels") or {}
+    if any(each.name == name or each.is_project_of(labels) for each in named):
+        host = json.loads(file.read_bytes()) | {"RestartPolicy": {"Name": "no", "MaximumRetryCount": 0}}
+        atomic_text.write(file, json.dumps(host), file.stat().st_mode & 0o777)
+
+
+def _configured_root() -> str:
+    with suppress(OSError, ValueError, KeyError, TypeError):
+        return str(json.loads(SETTINGS.read_bytes())["data-root"])
+    return "/var/lib/docker"
+
+
+def _file(unit: str) -> Path:
+    return UNITS / f"vigil-disarm-{unit.replace('@', ':')}"
+
+
+def _link(file: Path) -> Path:
+    return file.parent / "docker.service.wants" / file.name
+
+
+def _remove(file: Path) -> None:
+    atomic_text.delete(_link(file))
+    atomic_text.delete(file)

@@ -1,0 +1,84 @@
+"""Answers recurring monitors of Vigil's own agents inside the daemon, as long as all is well.
+
+Theory of operation. These monitors only read a keeper's verdict, or ask a URL. The start of a program costs many times
+as much. Only good news are given here. In each other case the agent runs, so it alone reports failures, and repairs. It
+gets what a check has already found, so a failure is noticed no later.
+
+An agent that is traced, or that a file of the same name replaces, always runs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from agents.common import known_agents
+from agents.common.formats import monitor_result
+from agents.common.net import health_check
+from agents.common.process import cpu_weight
+from agents.common.process.daemon_thread import in_loose_thread
+from agents.runner.command import Command, too_slow
+from agents.runner.paths import ENV_RSCTMP, SHIPPED_OCF
+from agents.types import ExecStatus, OcfCode, Operation, OperationResult
+
+_KEPT: Final = frozenset(
+    str(SHIPPED_OCF / each.type) for each in (known_agents.POSTGRESQL, known_agents.MARIADB, known_agents.FOLDERS)
+)
+_CHECK: Final = str(SHIPPED_OCF / "ServiceCheck")
+
+
+async def answer(operation: Operation, prepared: Command) -> OperationResult | Command:
+    """Return the result of an operation, or the command that has to find it."""
+    if operation.interval_ms and prepared.argv[1:] == ("monitor",):
+        with suppress(OSError, ValueError):  # The agent says what is wrong.
+            if prepared.argv[0] in _KEPT:
+                return _ask_keeper(operation, prepared.environment) or prepared
+            if prepared.argv[0] == _CHECK:
+                return await _ask_service(operation, prepared)
+    return prepared
+
+
+def _ask_keeper(operation: Operation, environment: Mapping[str, str]) -> OperationResult | None:
+    """Do the same as `keeper.sh`."""
+    files = f"{environment[ENV_RSCTMP]}/{operation.agent.type}-{operation.resource.partition(':')[0]}"
+    found = monitor_result.of_living(Path(f"{files}.verdict"))
+    if found is None or found.code not in (OcfCode.OK, OcfCode.RUNNING_PROMOTED) or Path(f"{files}.news").exists():
+        return None
+    password = Path(f"{files}.password").read_text(encoding="utf-8")
+    return OperationResult(found.code) if password == f"{environment.get('OCF_RESKEY_password', '')}\n" else None
+
+
+def _is_ordinary(state: Path) -> bool:
+    """Return whether a check is started, and has no maintenance page to report. The files are in memory."""
+    return state.exists() and not state.with_suffix(".page").exists()
+
+
+async def _ask_service(operation: Operation, prepared: Command) -> OperationResult | Command:
+    environment = prepared.environment
+    files = f"{environment[ENV_RSCTMP]}/ServiceCheck-{operation.resource.replace('/', '_')}"
+    check, state = environment.get("OCF_RESKEY_check", ""), Path(f"{files}.state")
+    timeout_s = int(environment.get("OCF_RESKEY_answer_timeout") or health_check.TIMEOUT_S)
+    if health_check.url_of(check) is None or timeout_s < 1 or not _is_ordinary(state):
+        return prepared
+
+    def ask() -> str:
+        cpu_weight.pass_on()
+        return health_check.problem(check, timeout_s)
+
+    try:
+        async with asyncio.timeout(operation.timeout_ms / 1000 or None):
+            found = await in_loose_thread(ask)
+    except TimeoutError:
+        return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, too_slow(operation))
+    except RuntimeError:  # No thread can start now. The runner has patience with a machine in that state.
+        return prepared
+    if found:
+        return replace(prepared, environment={**environment, health_check.FOUND: json.dumps(found)})
+    health_check.record(state, time.monotonic(), 0)
+    return OperationResult(OcfCode.OK)

@@ -1,0 +1,12 @@
+"""Asks systemd for the properties of a unit."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from agents.runner.host import run
+from agents.runner.systemd import parts
+
+
+def show(name: str) -> Mapping[str, str]:
+    return parts.all_properties(run("systemctl", "show", "--", name))

@@ -1,0 +1,98 @@
+"""ocf:vigil:Container: runs a container of podman.
+
+Theory of operation. The monitor asks podman, and runs nothing inside, so the image needs no shell. Each start makes a
+new container. A stopped one stays until then, for its log. Volumes are never removed.
+"""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any, ClassVar, Final
+
+from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
+from agents.sdk.errors import say_reason
+from agents.services.guests.programs import ENDED, Wrecked, call, described
+
+SETTLED_S: Final = 1
+"""Age at which a container counts as started. Programs with wrong settings end sooner."""
+TERM_SHARE: Final = 0.5
+"""Part of the stop's timeout after which podman kills the container."""
+
+
+class Container(Agent):
+    """Runs a container of podman, from an image that the node has.
+
+    crm protect --container NAME creates the resource. A container with a health check fails when it is unhealthy.
+    """
+
+    timeouts: ClassVar[Mapping[str, int]] = {"start": 120, "stop": 120, "monitor": 60}
+    programs = ("podman",)
+    name: str = parameter("The container's name", unique=True)
+    image: str = parameter("The image. It is never pulled")
+    options: str = parameter("Options of podman run, with quotes as in a shell", default="")
+    command: str = parameter("The command, if it is not that of the image", default="")
+
+    def validate(self) -> None:
+        if self.ocf_action in ("start", "validate-all"):
+            try:
+                shlex.split(f"{self.options} {self.command}")
+            except ValueError as error:
+                raise Misconfigured(f"options or command cannot be split into words: {error}") from None
+
+    def start(self) -> None:
+        self._need_image()
+        if self._state():
+            call("podman", "rm", "--force", "--", self.name, limit_s=self.timeout_s)
+        own = ("--detach", "--pull=never", "--restart=no", f"--name={self.name}", "--", self.image)
+        call("podman", "run", *shlex.split(self.options), *own, *shlex.split(self.command), limit_s=self.timeout_s)
+        self.file("started").touch()
+        time.sleep(SETTLED_S)
+        if not (state := self._state()).get("Running"):
+            raise AgentFailure(f"the container ended with exit code {state.get('ExitCode')}: {self._last_words()}")
+
+    def stop(self) -> None:
+        with suppress(AgentFailure):
+            if self._state().get("Paused"):
+                call("podman", "unpause", "--", self.name)
+        try:
+            call("podman", "stop", f"--time={self.timeout_s * TERM_SHARE:.0f}", "--", self.name, limit_s=self.timeout_s)
+        except AgentFailure as failure:  # It also fails after the death of conmon. The monitor decides.
+            self.log(str(failure), "WARNING")
+
+    def monitor(self) -> State:
+        state = self._state()
+        if not state or state["Status"] in ENDED:
+            self.file("started").unlink(missing_ok=True)
+            if self.ocf_action == "monitor":
+                self._need_image()
+            return State.STOPPED
+        self.file("started").touch()
+        if (state.get("Health") or state.get("Healthcheck") or {}).get("Status") == "unhealthy":
+            raise AgentFailure("the container's health check fails")
+        if state.get("Paused") and self.ocf_action == "monitor":
+            say_reason(f"somebody has paused it. To go on:  podman unpause {self.name}")
+            return State.DEGRADED
+        return State.RUNNING
+
+    def _state(self) -> dict[str, Any]:
+        try:
+            return dict(described("container", self.name, self.timeout_s).get("State", {}))
+        except Wrecked:
+            return {"Status": "exited"}
+        except NotInstalled:
+            if self.file("started").exists():
+                raise AgentFailure("podman is missing, and the container may still run") from None
+            return {}
+
+    def _need_image(self) -> None:
+        if not described("image", self.image, self.timeout_s):
+            raise NotInstalled(f"the image {self.image} is missing")
+
+    def _last_words(self) -> str:
+        words = ("podman", "logs", "--tail=2", "--", self.name)
+        said = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
+        return said.decode(errors="replace") or "it wrote nothing"

@@ -1,0 +1,196 @@
+"""The lasting conditions of units and addresses."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cache, partial
+from typing import Final
+
+from agents.checks import config_test, replaced_programs
+from agents.checks.check import MADE_AT_START, Check, Result, is_in, stamps
+from agents.checks.node_comparison import ABSENT
+from agents.checks.notes import Notes
+from agents.checks.problem import HostProblem, Unmet
+from agents.runner.host import has_systemd
+from agents.services.units import address as addresses
+from agents.services.units import inspection, sockets
+from agents.services.units.facts import Place, Unit
+from agents.services.units.settings import UnitSettings
+from agents.services.units.state_folders import State
+
+_UNIT_FILES: Final = "/etc/systemd/system"
+_OF_ALL_UNITS: Final = ("/etc/passwd", "/etc/group", "/run/systemd/generator", _UNIT_FILES)
+"""systemd makes the folder of its generators anew at each reload."""
+
+
+@cache
+def _listeners() -> list[sockets.Listener]:
+    return sockets.listeners() if shutil.which("ss") else []
+
+
+def unit(check: Check) -> Result:
+    if not has_systemd():  # The agent's probe reports that.
+        return Result()
+    found, family = inspection.with_family(check.given["unit"])
+    watched = (f"{_UNIT_FILES}/{each}" for each in (found.name, f"{found.name}.d", "multi-user.target.wants"))
+    parts = {"the list of its parts": " ".join(sorted(found.parts)) or "none"} if found.wrapper else {}
+    optional = {path: "it" if digest else "none" for path, digest in found.files.items() if path in found.optional}
+    more = _of_application(check, found, family) if family else Result()
+    own = (*_arrangements(check, found), *_of_parts(check, found), *_taken_ports(check, found))
+    return replace(
+        more,
+        obstacles=(*found.obstacles, *own, *more.obstacles),
+        shared=parts | optional,
+        files={path: digest for path, digest in found.files.items() if digest or path not in optional},
+        listens=found.listens if found.running else (),
+        forwarded=[port for _, port in found.forwarded],
+        folders=found.folders,
+        stamps={**more.stamps, **stamps(*_OF_ALL_UNITS, *watched, *found.files, *found.programs, *found.folders)},
+    )
+
+
+def _of_application(check: Check, found: Unit, family: Sequence[inspection.Properties]) -> Result:
+    """Return what the settings and the state of a unit add to its result."""
+    provided, notes = check.given["provided"], Notes.of(check)
+    followed = [*check.given["mirrored"], *(each for each in provided if each != "/")]
+    is_opaque = "/" in provided  # An unknown agent may bring any folder, but hardly one in /etc.
+    application = UnitSettings(
+        found, family, notes, lambda path: is_in(path, followed) or (is_opaque and not is_in(path, ["/etc"]))
+    )
+    later = (*MADE_AT_START, *provided, *application.made(), *application.package.state)
+    comes_later = None if found.running else partial(is_in, places=later)
+    result = config_test.judged(check, notes, application.settings, application.test, comes_later)
+    result = _with_replaced(result, application)
+    if check.given["cloned"]:  # Each copy has its own state.
+        return result
+    state = State(application, followed)
+    places = state.places()
+    named = (
+        HostProblem(
+            Unmet.HOST_IN_PATH,
+            f"{path} has the name of its host, so {found.name} will not find these data on another node",
+            "give the application a name that is the same on all nodes",
+            path=path,
+        )
+        for path in state.with_host_name()
+    )
+    return replace(
+        result,
+        obstacles=(*result.obstacles, *named),
+        written=_written(notes, places, [*followed, *provided], is_running=found.running),
+        contents=_contents(notes, places, check.given.get("round_s", 0)),
+    )
+
+
+def _written(notes: Notes, places: Sequence[Place], followed: Sequence[str], *, is_running: bool) -> list[str]:
+    """Return the places in which the unit has written here. Its state stays behind when it moves away."""
+    seen, found = {each.path: each for each in places}, dict[str, bool]()
+    for path, is_firm in notes.get("written", {}).items():
+        if place := seen.get(path):
+            found |= {path: is_firm} if place.written or not place.firm else {}
+        # A file that was open has given this place away. It counts until some of it follows.
+        elif is_firm and os.path.exists(path) and not any(is_in(path, [one]) or is_in(one, [path]) for one in followed):
+            found[path] = is_firm
+    # A package makes files on each node. They only count where the application has run.
+    found |= {each.path: each.firm for each in places if each.written and is_running}
+    notes.put("written", found)
+    return sorted(found)
+
+
+def _contents(notes: Notes, places: Sequence[Place], round_s: int) -> dict[str, str]:
+    """Return the digests of the places that are not firm. An old one stays until each node has looked again."""
+    now_s, before, recent = int(time.time()), notes.get("contents", {}), {}
+    for place in (each for each in places if not each.firm):
+        digest = place.digest or ABSENT
+        old, since_s = before.get(place.path, (digest, 0))
+        is_settled = old == digest or (since_s and not 0 <= now_s - since_s < round_s)
+        recent[place.path] = (digest, 0) if is_settled else (old, since_s or now_s)
+    notes.put("contents", recent)
+    return {each.path: f"{each.digest or ABSENT} {recent[each.path][0]}" for each in places if not each.firm}
+
+
+def _arrangements(check: Check, found: Unit) -> Iterator[HostProblem]:
+    if found.enabled and not check.given["cloned"]:
+        cause = f"systemd starts {found.name} at boot, so it can run on two nodes"
+        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {found.name}")
+    for name in () if check.given["cloned"] else found.restarting:
+        cause = f"its container {name} has a restart policy, so it can start at boot and run on two nodes"
+        yield HostProblem(Unmet.STARTS_ITSELF, cause, "to switch that off", f"crm protect {found.name}", item=name)
+    for name in () if check.given["cloned"] else found.maybe_own:
+        cause = (
+            f"the container {name} starts at boot, and the commands of {found.name} do not tell whether it is theirs"
+        )
+        remedy = "if it is, it can run on two nodes: remove its restart policy, or name it in the unit. See"
+        yield HostProblem(Unmet.STARTS_ITSELF, cause, remedy, "crm help guide/other-managers", item=name)
+    if found.overridden:
+        cause = f"a drop-in of {found.name} outranks the cluster's, and sets {', '.join(found.overridden)}"
+        yield HostProblem(Unmet.OVERRIDDEN, cause, "give it an earlier name", f"systemctl cat {found.name}")
+    for action, needed_s, effect in (("start", found.start_s, "fails"), ("stop", found.stop_s, "gets the node fenced")):
+        if 0 < (limit_s := check.given["timeouts_s"].get(action, 0)) < needed_s:
+            cause = f"systemd gives {found.name} {needed_s} s to {action}, but a {action} of over {limit_s} s {effect}"
+            yield HostProblem(
+                Unmet.TIMEOUT_SHORT, cause, "to raise the cluster's timeout", f"crm protect {found.name}", item=action
+            )
+
+
+def _with_replaced(result: Result, application: UnitSettings) -> Result:
+    found, pids = (
+        application.unit,
+        replaced_programs.processes_in(each.get("ControlGroup", "") for each in application.family),
+    )
+    # People who deploy their own scripts restart them as they see fit.
+    files = found.files if application.package.name else {}
+    # The cluster takes a restart by hand for no failure, and leaves the address and the other units alone.
+    for path in replaced_programs.programs(pids, found.programs) or replaced_programs.scripts(
+        files, pids, application.notes
+    ):
+        old = replaced_programs.obstacle(path, "to restart only this unit", f"systemctl restart {found.name}")
+        return replace(
+            result, obstacles=(*result.obstacles, old), stamps={**result.stamps, **stamps(f"/proc/{pids[0]}")}
+        )
+    return result
+
+
+def _of_parts(check: Check, found: Unit) -> Iterator[HostProblem]:
+    for part in found.dead_parts:
+        yield HostProblem(
+            Unmet.PART_DOWN, f"its part {part} does not run", "see", f"systemctl status {part}", item=part
+        )
+    if check.given["cloned"]:
+        return
+    for part in found.loose_parts if found.running else ():
+        cause = f"{part} does not stop with {found.name}, so it can run on two nodes"
+        yield HostProblem(Unmet.PART_STAYS, cause, f"give it PartOf={found.name}", f"systemctl edit {part}", item=part)
+    for part in found.enabled_parts:
+        cause = f"systemd starts its part {part} at boot, so it can run on two nodes"
+        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {part}", item=part)
+
+
+def _taken_ports(check: Check, found: Unit) -> Iterator[HostProblem]:
+    for host, port in () if found.running else check.given["listens"]:
+        if any(each.port == port and (each.host == host or "" in (each.host, host)) for each in _listeners()):
+            cause = f"another program has the port {port}, which {found.name} needs"
+            yield HostProblem(Unmet.PORT_TAKEN, cause, "to find it", f"ss -ltnp sport = {port}", item=str(port))
+
+
+def address(check: Check) -> Result:
+    given, obstacles = check.given, list[HostProblem]()
+    nic, beside = given["nic"], addresses.own_beside(given["ip"])
+    if given["by_network"]:
+        found = addresses.inspect(given["ip"], ask_network=False)
+        nic, obstacles = found.nic, list(found.obstacles)
+    obstacles += addresses.of_interface(nic) if nic else ()
+    own = (each for each in (_listeners() if given["active"] else ()) if _belongs(check, each))
+    return Result(obstacles, listens=sorted({(each.host, each.port) for each in own}), own=beside)
+
+
+def _belongs(check: Check, listener: sockets.Listener) -> bool:
+    """Return whether a socket is one of the service behind an address. Daemons inherit their agent's environment."""
+    marks = {f"OCF_RESOURCE_INSTANCE={each}" for each in check.given["servers"]}
+    return any(marks.intersection(each.split("\0")) for each in listener.read("environ")) or any(
+        each.strip() in check.given["programs"] for each in listener.read("comm")
+    )

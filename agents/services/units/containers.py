@@ -1,0 +1,83 @@
+"""Adds the containers of a unit to its inspection, and takes their start at boot from the engine."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from agents.checks.problem import HostProblem, Unmet
+from agents.runner.containers import container_names
+from agents.runner.containers.engine import Container, EngineError, Engines
+from agents.runner.host import StepError, run
+from agents.runner.systemd.parts import Properties
+from agents.services.units.facts import Unit
+
+LIMIT_S: Final = 20
+_AT_BOOT: Final = "podman-restart.service"
+
+
+def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
+    named = [each for one in family for each in container_names.of_unit(one.get("Id", ""), one)]
+    unread = {each for one in family for each in container_names.unread(one)}
+    if not (named or unread):
+        return unit
+    try:
+        found, fixed = asyncio.run(_ask(named))
+        others = asyncio.run(Engines(os.environ, LIMIT_S).containers(map(container_names.Named, sorted(unread))))
+    except EngineError as error:
+        lack = HostProblem(Unmet.HOST_UNFIT, f"the containers of {unit.name} are unknown: {error}", item="engine")
+        return replace(unit, obstacles=(*unit.obstacles, lack))
+    obstacles = [_of_policy(each) for each in fixed] if fixed and _podman_starts_them() else []
+    if not unit.running and (strays := [each.name for each in found if each.running]):
+        cause = f"{', '.join(strays)} runs, although {unit.name} is inactive"
+        remedy = "stop the container. Or start the unit, if the service belongs on this node"
+        obstacles.append(HostProblem(Unmet.NOT_NOW, cause, remedy))
+    own = {each.id for each in found}
+    armed = [each for each in others if each.starts_at_boot and each.id not in own]
+    published = sorted({place for each in found if each.running for place in each.ports})
+    return replace(
+        unit,
+        obstacles=(*unit.obstacles, *obstacles),
+        containers=[each.name for each in found],
+        restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
+        maybe_own=[each.name for each in armed if each.engine == container_names.DOCKER or _podman_starts_them()],
+        volumes=sorted({path for each in found for path in each.written}),
+        listens=sorted({*unit.listens, *published}),
+        forwarded=published,
+    )
+
+
+def disarm(unit: Properties) -> None:
+    """Switch off the restart policies of a unit's containers. Raise HostProblem."""
+
+    async def work() -> None:
+        engines = Engines(os.environ, LIMIT_S)
+        await engines.disarm(await engines.containers(container_names.of_unit(unit.get("Id", ""), unit)))
+
+    try:
+        asyncio.run(work())
+    except EngineError as error:
+        raise StepError(f"a restart policy stays on: {error}") from None
+
+
+async def _ask(named: Sequence[container_names.Named]) -> tuple[list[Container], list[Container]]:
+    """Return all containers, and those with a restart policy that their engine cannot change."""
+    engines = Engines(os.environ, LIMIT_S)
+    found = await engines.containers(named)
+    armed = [each for each in found if each.starts_at_boot]
+    able = {engine: await engines.can_disarm(engine) for engine in {each.engine for each in armed}}
+    return found, [each for each in armed if not able[each.engine]]
+
+
+def _podman_starts_them() -> bool:
+    shown = run("systemctl", "show", "--value", "--property=UnitFileState,WantedBy,RequiredBy", _AT_BOOT).split()
+    return any(each.startswith("enabled") or "." in each for each in shown)
+
+
+def _of_policy(container: Container) -> HostProblem:
+    cause = f"podman starts {container.name} at boot (--restart={container.policy}), so it can run on two nodes"
+    remedy = "create it again without a restart policy, or end all such starts"
+    return HostProblem(Unmet.STARTS_ITSELF, cause, remedy, f"systemctl disable {_AT_BOOT}", item=container.name)

@@ -1,0 +1,164 @@
+"""The values that `crm protect`, the daemon and a machine exchange."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from agents.checks.problem import HostProblem, complete
+from agents.common.formats.step_values import known
+
+ENDLESS_S: Final = 3600
+"""Time for a start or stop on which systemd sets no limit."""
+DNS_PORT: Final = 53
+DNS_CHECK: Final = "dns:"
+"""For this check, the step `ask` returns who answers DNS at `Order.ip`. Nodes that tell `Unit.udp` know it."""
+PORT_CHECK: Final = "port:"
+"""For this and a port, `ask` returns how a firewall closes it at `Order.ip`. Nodes with `Address.own` know it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """The parameters of a step. `stop`: those of the `units` that must not run on this machine."""
+
+    units: Sequence[str] = ()
+    ip: str = ""
+    checks: Sequence[str] = ()
+    stop: Sequence[str] = ()
+    followed: Sequence[str] = ()
+    """For the step `discover`: the places that the cluster mirrors or mounts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unit:
+    """A unit on one machine. `name` is its true name, also if an alias was asked for."""
+
+    name: str
+    problems: Sequence[str] = ()
+    running: bool = False
+    enabled: bool = False
+    start_s: int = 0
+    stop_s: int = 0
+    """The longest time that systemd allows for all phases of a stop."""
+    triggers: Sequence[str] = ()
+    """The sockets, timers and paths that are in use to start it."""
+    wanted_by: Sequence[str] = ()
+    """The units that start it even if it is disabled."""
+    definition: str = ""
+    """A digest of its unit file and drop-ins."""
+    files: Mapping[str, str] = field(default_factory=dict)
+    """Digests of the scripts and settings that it names, by path. "": the file is missing."""
+    listens: Sequence[tuple[str, int]] = ()
+    """Address and port of its TCP sockets. The address "" stands for all."""
+    wrapper: bool = False
+    """Whether systemd sees no process of the unit itself (`agents.runner.systemd.parts`)."""
+    parts: Sequence[str] = ()
+    """The units through which a wrapper is watched."""
+    loose_parts: Sequence[str] = ()
+    """The parts that run on after the wrapper's stop."""
+    dead_parts: Sequence[str] = ()
+    """The parts that do not run, although the wrapper is active."""
+    enabled_parts: Sequence[str] = ()
+    """The parts that start at boot without the wrapper."""
+    overridden: Sequence[str] = ()
+    """The settings with which another drop-in outranks the cluster's."""
+    programs: Sequence[str] = ()
+    folders: Sequence[str] = ()
+    """The places in which it may keep data."""
+    optional: Sequence[str] = ()
+    """The environment files without which systemd starts it, too."""
+    obstacles: Sequence[HostProblem] = ()
+    udp: Sequence[tuple[str, int]] | None = None
+    """Like `listens`, for UDP. None: unknown, as on a node before 0.5.0."""
+    guessed: Sequence[str] = ()
+    """Missing files that its command line seems to name."""
+    containers: Sequence[str] = ()
+    """The names of its containers (`agents.runner.containers`)."""
+    restarting: Sequence[str] = ()
+    """Those with a restart policy that the cluster can switch off."""
+    volumes: Sequence[str] = ()
+    """The folders and files that its containers may write."""
+    forwarded: Sequence[tuple[str, int]] = ()
+    """Those of `listens` that its containers publish."""
+    maybe_own: Sequence[str] = ()
+    """Other containers that start at boot, if it starts some whose names its commands do not tell."""
+
+    def __post_init__(self) -> None:
+        complete(self)
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    """The service's address, seen from one machine. `nic` and `prefix` belong to its network there."""
+
+    problems: Sequence[str] = ()
+    nic: str = ""
+    prefix: int = 0
+    here: bool = False
+    owner: str = ""
+    """The hardware address of another machine that answers for it."""
+    named_in: Sequence[str] = ()
+    """Files of other programs that may set it."""
+    obstacles: Sequence[HostProblem] = ()
+    own: str = ""
+    """The machine's own address in that network. A node before 0.5.0 does not tell it."""
+
+    def __post_init__(self) -> None:
+        complete(self)
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """The result of an inspection. `units` are under the names that were asked for."""
+
+    units: Mapping[str, Unit]
+    address: Address = field(default_factory=Address)
+
+    @classmethod
+    def of(cls, answer: Mapping[str, Any]) -> Machine:
+        return cls(
+            {name: known(Unit, each) for name, each in answer["units"].items()}, known(Address, answer["address"])
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """A folder or file that may have state, and does not follow (`agents.services.units.state_folders`)."""
+
+    path: str
+    why: str
+    firm: bool = False
+    """Whether it is meant for state."""
+    written: bool = False
+    """Whether a firm place has data, or another one has changed while the unit ran."""
+    digest: str = ""
+    """It stands for the files in a place that is not firm. "": it has none."""
+    writable: bool = False
+    """Whether it belongs to the application's user, and has none of its code."""
+    has_code: bool = False
+    stores: Sequence[str] = ()
+    is_file: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Belongings:
+    """What an application has on one machine, beside its unit."""
+
+    places: Sequence[Place] = ()
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """Marks by path, as `agents.checks.node_comparison` takes them."""
+    test: str = ""
+    with_host_name: Sequence[str] = ()
+    companions: Sequence[str] = ()
+    cron_jobs: Sequence[str] = ()
+    """The files that have them."""
+    ports: Sequence[str] = ()
+    """Such as `TCP 80`."""
+    installed: bool = False
+    running: bool = False
+
+    @classmethod
+    def of(cls, answer: Mapping[str, Any]) -> Belongings:
+        found: Belongings = known(cls, {**answer, "places": [known(Place, each) for each in answer["places"]]})
+        return found

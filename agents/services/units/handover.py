@@ -1,0 +1,74 @@
+"""Moves the care for units between systemd and the cluster. Starts and stops use the cluster's own agents."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from pathlib import Path
+from typing import Final
+
+from agents.runner import core, unit_properties
+from agents.runner.host import StepError, has_systemd, run
+from agents.runner.paths import AgentPaths
+from agents.runner.systemd.triggers import WANTS
+from agents.runner.systemd.units import BOOTED, DROP_INS, SystemdConvention
+from agents.services.units import containers, inspection
+from agents.services.units.facts import ENDLESS_S, Order
+from agents.types import AgentId, Operation
+
+_UNIT_FILES: Final = Path("/etc/systemd/system")
+_ADDRESS: Final = AgentId("ocf", "vigil", "IPaddr")
+
+
+def reserve(order: Order) -> None:
+    _operate(_ADDRESS, "start", order.ip, ip=order.ip, check_conflict="true")
+
+
+def cancel(order: Order) -> None:
+    _operate(_ADDRESS, "stop", order.ip, ip=order.ip)
+
+
+def take(order: Order) -> None:
+    for name in reversed(order.units):
+        unit = unit_properties.show(name)
+        if inspection.is_enabled(unit):
+            _disable(name, runtime=unit["UnitFileState"].endswith("runtime"))
+        if inspection.is_running(unit) and name in order.stop:
+            _operate(AgentId("systemd", "", name), "stop", name)
+        elif inspection.is_running(unit) and SystemdConvention(AgentPaths.from_environment(), {}).adopt(name):
+            run("systemctl", "daemon-reload")
+        containers.disarm(unit)
+    run("sync", "--file-system", _UNIT_FILES)  # After a power cut, systemd must not start a second copy.
+
+
+def give(order: Order) -> None:
+    if not has_systemd():
+        return
+    for name in order.units:
+        for file in (*DROP_INS, WANTS):
+            (BOOTED / f"{name}.d" / file).unlink(missing_ok=True)
+    run("systemctl", "daemon-reload")
+    for name in (each for each in order.units if each not in order.stop):
+        unit = unit_properties.show(name)
+        if unit.get("UnitFileState") in ("disabled", "linked", "indirect") or "/init.d/" in unit.get("SourcePath", ""):
+            run("systemctl", "enable", "--", name)
+    run("sync", "--file-system", _UNIT_FILES)
+
+
+def _disable(name: str, *, runtime: bool) -> None:
+    # `systemctl disable` also deletes the link to a unit file in another folder (systemctl(1)). The unit would be gone.
+    # The link of an instance would count as enabled, so it returns as one of its template.
+    file = _UNIT_FILES / re.sub(r"@.*\.", "@.", name)
+    target = next((each.readlink() for each in (file, _UNIT_FILES / name) if each.is_symlink()), None)
+    try:
+        run("systemctl", "disable", "--no-reload", *(["--runtime"] if runtime else []), "--", name)
+    finally:
+        if target and not file.exists():
+            file.symlink_to(target)
+    run("systemctl", "daemon-reload")
+
+
+def _operate(agent: AgentId, action: str, what: str, **parameters: str) -> None:
+    result = asyncio.run(core.run(Operation(agent, action, "protect", parameters, timeout_ms=ENDLESS_S * 1000)))
+    if not result.ok:
+        raise StepError(f"the {action} of {what} failed: {result.exit_reason}")

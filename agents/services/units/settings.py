@@ -1,0 +1,179 @@
+"""Finds the settings of a unit and their test, from the unit, its package and the table of programs."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import Final
+
+from agents.checks.check import SETTINGS
+from agents.checks.config_test import SEARCHED, Test
+from agents.checks.notes import Notes
+from agents.checks.settings import Settings
+from agents.runner.systemd.parts import commands, is_interpreter
+from agents.services.units import known_programs, packages
+from agents.services.units.facts import Unit
+from agents.services.units.inspection import Properties
+
+_LOCAL_UNITS: Final = "/etc/systemd/system"
+_BY_NAME: Final = ("/etc/{}", "/etc/{}.conf", "/etc/default/{}", "/etc/sysconfig/{}")
+"""A package may write these in its scripts, and then does not list them."""
+_TESTS: Final = re.compile(
+    r"-tt?|-{0,2}(test|validate|(check|test|validate|verify)-?conf(ig)?|conf(ig)?-?(test|check))"
+)
+_OTHER_VIEW: Final = ("RootDirectory", "RootImage", "TemporaryFileSystem")
+_VARIABLE: Final = re.compile(r"\$\{(\w+)\}|\$(\w+)")
+_MADE: Final = {"StateDirectory": "/var/lib", "CacheDirectory": "/var/cache", "LogsDirectory": "/var/log"}
+
+
+class UnitSettings:
+    """A loaded unit on this machine. `family`: its properties, and then those of its parts."""
+
+    def __init__(self, unit: Unit, family: Sequence[Properties], notes: Notes, follows: Callable[[str], bool]) -> None:
+        self.unit, self.family, self.notes, self.follows = unit, family, notes, follows
+        self.stem = re.split(r"@|\.\w+$", unit.name)[0]
+        self._start = next((each for each in self._commands("ExecStart")), [""])
+        self._program = os.path.basename(self._start[0])
+        self.row = known_programs.row_of((self._program, self.stem))
+
+    @cached_property
+    def package(self) -> packages.Package:
+        own = self.family[0]
+        return packages.of_unit(own.get("SourcePath") or own.get("FragmentPath", ""), self.notes)
+
+    def listed(self, key: str) -> list[str]:
+        """Return the words of a property, in the whole family."""
+        return [word for each in self.family for word in _words(each.get(key, ""))]
+
+    def made(self, *keys: str) -> list[str]:
+        """Return the folders that systemd makes for the unit. Those of a dynamic user are behind links."""
+        names = (f"{_MADE[key]}/{each.partition(':')[0]}" for key in keys or _MADE for each in self.listed(key))
+        return list(map(os.path.realpath, names))
+
+    @cached_property
+    def settings(self) -> Settings:
+        found = Settings(self.follows)
+        named = (path for path in self.unit.files if path.startswith("/etc/") or path in self._environment_files)
+        by_name = (form.format(name) for name in self._names for form in _BY_NAME)
+        usual = (
+            *self.row.settings.split(),
+            *by_name,
+            *(f"/etc/{each}" for each in self.listed("ConfigurationDirectory")),
+        )
+        found.add((*self.package.settings, *usual))
+        found.add(path for path in named if not path.startswith("/etc/init.d/"))
+        for each in self.family:
+            found.add(_definition(each, is_packaged=bool(self.package.name)))
+            found.mention(each.get("Environment", ""))
+        for words in self._commands("ExecStart", everywhere=True):
+            found.add(_given_settings(words, self.folder))
+            found.mention(shlex.join(words[1:]))
+        return found.add(f"/etc/{os.path.basename(each)}" for each in hosted(found))
+
+    @property
+    def folder(self) -> str:
+        folder = self.family[0].get("WorkingDirectory", "").lstrip("!-")
+        return folder if folder.startswith("/") else "/"
+
+    @cached_property
+    def test(self) -> Test | None:
+        """The program's own test. It gets the user, folder and variables of the unit, but not its sandbox."""
+        own = self.family[0]
+        bound = (each.lstrip("-") for key in ("BindPaths", "BindReadOnlyPaths") for each in own.get(key, "").split())
+        if any(not each.startswith(("/dev/", "/run/")) for each in bound):
+            return None
+        if any(map(own.get, _OTHER_VIEW)) or own.get("DynamicUser") == "yes":
+            return None
+        words = self._test_of_unit() or self._test_of_table()
+        return Test(words, own.get("User", ""), self._variables, self.folder) if words else None
+
+    @property
+    def _names(self) -> list[str]:
+        is_own = self._program and not (self.unit.wrapper or is_interpreter(self._program))
+        return sorted({self.stem, self.stem.removesuffix("-server"), *([self._program] if is_own else [])})
+
+    @cached_property
+    def _environment_files(self) -> list[str]:
+        texts = (each.get("EnvironmentFiles", "") for each in self.family)
+        return [path for text in texts for path in re.findall(r"(?m)^(/.*) \(ignore_errors=\w+\)$", text)]
+
+    @cached_property
+    def _variables(self) -> dict[str, str]:
+        pairs = self.listed("Environment")
+        for path in filter(os.path.isfile, self._environment_files):
+            with suppress(OSError):
+                lines = Path(path).read_text("utf-8-sig", "replace").replace("\0", "").splitlines()
+                pairs += (" ".join(_words(line)) for line in lines if re.match(r"\s*\w+=", line))
+        return {name: value for name, _, value in (each.partition("=") for each in pairs) if name}
+
+    def _commands(self, key: str, *, everywhere: bool = False) -> Iterator[list[str]]:
+        """Yield the words of some commands, with the values of their variables."""
+        for unit in self.family if everywhere else self.family[:1]:
+            for program, line, _ in commands(unit, key):
+                expanded = _VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], ""), line)
+                yield [program, *expanded.split()[1:]]
+
+    def _test_of_unit(self) -> list[str]:
+        """Return a command that the unit runs before its start, if that can only be a test."""
+        if re.search("privileged|no-setuid", self.family[0].get("ExecStartPreEx", "")):
+            return []
+        for program, *rest in self._commands("ExecStartPre"):
+            others = [each for each in rest if not _TESTS.fullmatch(each)]
+            is_own = program == self._start[0] and not is_interpreter(self._program) and others != rest
+            if (is_own or "checkconf" in os.path.basename(program)) and all(each[0] in "-/" for each in others):
+                return [program, *rest]
+        return []
+
+    def _test_of_table(self) -> list[str]:
+        if not self.row.test:
+            return []
+        name, *words = self.row.test.split()
+        # A unit may only have the name of a known program, and run something else.
+        if self._program not in self.row.names.split() and not self.package.name:
+            return []
+        program = shutil.which(name, path=f"{os.path.dirname(self._start[0]) or '/bin'}:{SEARCHED}")
+        passes = {each.rstrip("="): each.endswith("=") for each in self.row.passes.split()}
+        for word, following in zip(self._start[1:], (*self._start[2:], ""), strict=False):
+            option, joined, value = word.partition("=")
+            if option in passes:
+                words += [value or following] if passes[option] else [word] if joined else [word, following]
+        return [program, *words] if program else []
+
+
+def hosted(settings: Settings) -> list[str]:
+    """Return the packaged applications that a server runs, such as /usr/share/wordpress."""
+    found = (re.match(r"/usr/share/[^/]+", each) for each in settings.named)
+    return sorted({each[0] for each in found if each and os.path.isdir(each[0])})
+
+
+def _words(text: str) -> list[str]:
+    try:
+        return shlex.split(text)
+    except ValueError:
+        return text.split()
+
+
+def _definition(unit: Properties, *, is_packaged: bool) -> Iterator[str]:
+    """Yield the files and folders in which people change a unit."""
+    file = unit.get("SourcePath") or unit.get("FragmentPath", "")
+    if file and not is_packaged:
+        yield file
+    for name in dict.fromkeys((unit.get("Id", ""), re.sub(r"@.*\.", "@.", unit.get("Id", "")))):
+        yield from (f"{_LOCAL_UNITS}/{name}", f"{_LOCAL_UNITS}/{name}.d", f"{_LOCAL_UNITS}.control/{name}.d")
+
+
+def _given_settings(words: Sequence[str], folder: str) -> Iterator[str]:
+    """Yield the files of settings that a command line names, or that lie in its folder by convention."""
+    values = (os.path.join(folder, each.rpartition("=")[2]) for each in words[1:])
+    named = (
+        each for each in values if each.endswith(SETTINGS) or re.search(r"/(config|settings)[^/]*\.(json|xml)$", each)
+    )
+    yield from named
+    if folder != "/":
+        yield os.path.join(folder, ".env")

@@ -1,0 +1,357 @@
+"""Finds the places in which an application keeps state that does not follow it.
+
+Theory of operation. A place is firm if it is meant for state: the unit declares it, the package has it below /var/lib,
+a process has a file there open for writing, or a link in other state leads there.
+One file with data makes it a finding.
+
+Other places are only named, by the unit or in its settings. They may have code that is deployed to each node. So
+they count only if a file there has changed while the unit ran, and the nodes then have different files. A named file
+never counts without what the application keeps beside it, such as a journal.
+
+Logs, locks, caches and what is in memory or on shared storage are no state.
+"""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+import socket
+import stat
+import time
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from fnmatch import fnmatchcase
+from functools import cache, cached_property
+from pathlib import Path
+from typing import Final
+
+from agents.checks.check import SCRIPTS, SETTINGS
+from agents.checks.replaced_programs import processes_in
+from agents.checks.settings import OWN_COPY, digest_of
+from agents.services.units.facts import Place
+from agents.services.units.settings import UnitSettings
+from agents.storage.mirror import embedded_databases, mounts
+from agents.storage.mirror.scope import NEVER_COPIED, Scope, is_within, parent_of
+
+MAX_PLACES: Final = 30
+MAX_ENTRIES: Final = 2000
+"""So many entries of one place are looked at, the upper ones first."""
+SMALL_BYTES, MAX_READ = 4096, 50
+"""A counter keeps its size. So the content of some small files counts, too."""
+_VOLATILE: Final = re.compile(r"/(tmp|var/(tmp|log|cache|run|lock|crash|backups|lib/(systemd|sss|dpkg|ucf)))(/|$)")
+_PROGRAMS: Final = re.compile(r"/(etc|usr(?!/local/(var|www))|s?bin|lib\w*|snap)(/|$)|.*/s?bin$")
+_OF_MANY: Final = re.compile(
+    r"/(srv|opt|mnt|media|root|home(/[^/]+)?|usr(/local|/share)?|var(/(lib|spool|local|opt|www|lib/(misc|private)))?)?"
+)
+"""These folders are not those of one application."""
+_OF_ONE: Final = re.compile(r"/var/(lib/private|lib|spool)/(?!misc/)[^/]+(?=/)")
+_SCRATCH: Final = re.compile(
+    r"(\.?(te?mp|caches?|logs?|run|locks?|pids?)|__pycache__|node_modules|\.?venv|\.git|nohup\.out|core(\.\d+)?"
+    r"|(?!\d+\.log$).*[._-](log|out|err)([.-][\d._-]+)?(\.(gz|xz|bz2|zst|old))?|log[._-].*"
+    r"|.*[._-](pid|lock|lck|tmp|swp|pyc|sock)|.*~"
+    rf"|.*{OWN_COPY}.*)",
+    re.IGNORECASE,
+)
+"""Names of files and folders. LevelDB and Kafka keep their data in logs with a number as name."""
+_NO_LOCAL_DISK: Final = re.compile(r"nfs4?|cifs|smb3|gfs2|ocfs2|ceph|virtiofs|9p|autofs|fuse\..*|tmpfs|ramfs|squashfs")
+
+
+class State:
+    """One look at an application. `followed`: the places that the cluster mirrors or mounts."""
+
+    def __init__(self, application: UnitSettings, followed: Iterable[str]) -> None:
+        self._application, self._followed = application, list(followed)
+        self._mounts = mounts.mounted()
+        self._own = (*application.row.own.split(), *application.made("CacheDirectory", "LogsDirectory"))
+        self._output: set[str] = set()
+
+    def places(self) -> list[Place]:
+        firm = _outermost(self._firm())
+        named = _outermost(
+            {path: why for path, why in self._named() if not any(is_within(path, each) for each in firm)}
+        )
+        found = [
+            self._looked_at(part, why, is_firm=path in firm, beside=firm)
+            for path, why in (*firm.items(), *named.items())
+            for part in self._parts(path)
+        ]
+        # Of a folder that follows in part, the rest only matters if it has files.
+        return [each for each in found if each.path in (*firm, *named) or each.digest or each.written][:MAX_PLACES]
+
+    def with_host_name(self) -> list[str]:
+        """Return the open paths that have the name of this host. Old folders and the names of mails do not count."""
+        host, found = socket.gethostname().partition(".")[0], set()
+        word = re.compile(rf"(?<![a-z0-9]){re.escape(host)}(?![a-z0-9])", re.IGNORECASE)
+        # A host is often called after its application.
+        if word.search(f"{self._application.unit.name} {self._application.package.name} data db mail www files"):
+            return []
+        for path in (
+            each for each in self._open if self._is_data(each) and not re.search("/(tmp|new|cur)/[^/]*$", each)
+        ):
+            if (match := word.search(path)) and not self._is_scratch(path):
+                found.add(path[: match.end()] + path[match.end() :].partition("/")[0])
+        return sorted(found)[:MAX_PLACES]
+
+    def open_in(self, place: str) -> list[str]:
+        return [each for each in self._open if is_within(each, place)]
+
+    @cached_property
+    def accounts(self) -> set[int]:
+        """The users of the unit and of its processes, without root."""
+        found = set()
+        for name in self._application.listed("User"):
+            with suppress(KeyError):
+                found.add(int(name) if name.isdecimal() else pwd.getpwnam(name).pw_uid)
+        for pid in self._pids:
+            with suppress(OSError, TypeError):
+                found.add(int(re.search(rb"Uid:\s+\d+\s+(\d+)", Path("/proc", pid, "status").read_bytes())[1]))  # type: ignore[index]
+        return found - {0}
+
+    def _firm(self) -> dict[str, str]:
+        application = self._application
+        found = dict.fromkeys(application.made("StateDirectory"), "StateDirectory= names it")
+        if "@" not in application.unit.name:  # Instances share the folders of their package.
+            found |= self._of_package()
+        for pattern in application.row.state.split():
+            found |= dict.fromkeys(_expanded(pattern), f"{application.stem} keeps data there")
+        found |= {each: "a container has it as a volume" for each in application.unit.volumes if _is_volume(each)}
+        found = {
+            path: why for path, why in found.items() if self._is_data(path) or path in application.row.state.split()
+        }
+        for path in self._open:
+            if self._is_data(path) and not self._is_scratch(path) and not self._application.follows(path):
+                found.setdefault(_place_of(path), f"{os.path.basename(path)} is open for writing")
+        for link in (one for each in {*found, *self._followed} for one in self._links_in(each)):
+            for path in filter(os.path.isdir, self._possible([_target(link)])):
+                if not self._application.follows(path) and not self._has_code(path):
+                    found.setdefault(path, f"the link {link} leads there")
+        return found
+
+    def _links_in(self, place: str) -> Iterator[str]:
+        """Yield the links of a place. A mirror or a volume carries them without their targets."""
+        waiting, seen = deque([place] if self._is_data(place) else ()), 0
+        while waiting and seen < MAX_ENTRIES:
+            entries = _entries(waiting.popleft())
+            seen += len(entries)
+            for entry in (each for each in entries if not each.is_file(follow_symlinks=False)):
+                if _is_scratch_name(entry.name) or entry.path in self._mounts:
+                    continue
+                if entry.is_symlink():
+                    yield entry.path
+                else:
+                    waiting.append(entry.path)
+
+    def _of_package(self) -> dict[str, str]:
+        package = self._application.package
+        return dict.fromkeys(map(os.path.realpath, package.state), f"the package {package.name} has it")
+
+    def _named(self) -> Iterator[tuple[str, str]]:
+        application = self._application
+        writable = (each.lstrip("-+") for each in application.listed("ReadWritePaths"))
+        for paths, why in (
+            (application.settings.named, "its settings name it"),
+            ((application.folder,), "WorkingDirectory= names it"),
+            (writable, "ReadWritePaths= names it"),
+            (self._of_package(), "its package has it"),
+        ):
+            yield from ((each, why) for path in self._possible(paths) for each in self._whole(path))
+
+    def _whole(self, path: str) -> list[str]:
+        """Return a named folder, or a named file with what belongs to it."""
+        if not os.path.isfile(path):
+            return [path] if os.path.isdir(path) else []
+        if self._may_write(parent_of(path)) and not self._has_code(place := _place_of(path)) and place != path:
+            return [place]
+        beside = (each.path for each in _entries(parent_of(path)) if each.path.startswith((f"{path}.", f"{path}-")))
+        return [path, *filter(os.path.isfile, self._possible(beside))]
+
+    def _may_write(self, path: str) -> bool:
+        """Return whether a path is meant for one of `accounts`, by its owner or its group."""
+        with suppress(OSError):
+            found = os.lstat(path)
+            return found.st_uid in self.accounts or (
+                bool(found.st_mode & stat.S_IWGRP) and found.st_gid in self._groups
+            )
+        return False
+
+    @cached_property
+    def _groups(self) -> set[int]:
+        found = set()
+        for each in self.accounts:
+            with suppress(KeyError):
+                found.add(pwd.getpwuid(each).pw_gid)
+        return found
+
+    def _possible(self, paths: Iterable[str]) -> Iterator[str]:
+        """Yield the real names of those paths that can have the state of one application."""
+        for path in (os.path.realpath(each) for each in paths if self._is_data(each)):
+            is_place = self._is_data(path) and not (_PROGRAMS.match(path) or _OF_MANY.fullmatch(path))
+            if is_place and not self._is_scratch(path) and not self._is_code(path):
+                yield path
+
+    def _has_code(self, place: str) -> bool:
+        return any(is_within(each, place) for each in (*self._application.unit.files, *self._application.unit.programs))
+
+    def _parts(self, path: str) -> Iterator[str]:
+        """Yield a place, or what is left of it beside the folders in it that follow."""
+        if self._application.follows(path) or not os.path.exists(path):
+            return
+        if not any(is_within(each, path) for each in self._followed):
+            yield path
+            return
+        for entry in _entries(path)[:MAX_PLACES]:
+            if not entry.is_symlink() and not _SCRATCH.fullmatch(entry.name):
+                yield from self._parts(entry.path)
+
+    def _looked_at(self, path: str, why: str, *, is_firm: bool, beside: Iterable[str]) -> Place:
+        files = self._files(path, () if is_firm else tuple(beside))
+        if is_firm:
+            return Place(path, why, firm=True, written=any(found.st_size for _, found in files))
+        listed = dict(files)
+        changed = any(each.st_size and each.st_mtime > self._started_s for each in listed.values())
+        sizes = sorted((name, each.st_size) for name, each in listed.items())
+        small = [name for name, size in sizes if size <= SMALL_BYTES][:MAX_READ]
+        folders = [each.path for each in _entries(path) if each.is_dir(follow_symlinks=False)]
+        has_code = self._has_code(path)
+        # A server that runs as root writes for its users.
+        writable = (
+            any(map(self._may_write if self.accounts else _owner, (path, *folders[:MAX_PLACES]))) and not has_code
+        )
+        digest = digest_of(ascii((sizes, list(map(_head, small)))).encode()) if sizes else ""
+        return Place(path, why, written=changed, digest=digest, writable=writable, has_code=has_code)
+
+    def _files(self, place: str, without: tuple[str, ...]) -> Iterator[tuple[str, os.stat_result]]:
+        shipped, waiting = set(self._application.package.shipped), deque([place])
+        for _ in range(MAX_ENTRIES):
+            if not waiting:
+                return
+            path = waiting.popleft()
+            if path in without or (path in self._mounts and not self._is_data(path)):
+                continue
+            with suppress(OSError):
+                found = os.lstat(path)
+                if stat.S_ISDIR(found.st_mode) and len(waiting) < MAX_ENTRIES:
+                    waiting += (each.path for each in _entries(path) if not _is_scratch_name(each.name))
+                elif stat.S_ISREG(found.st_mode) and not (path in shipped or self._is_code(path) or self._is_log(path)):
+                    yield path, found
+
+    def _is_data(self, path: str) -> bool:
+        """Return whether a path is on a local disk, and could be copied. Nothing here touches it: NFS can hang."""
+        point = max((each for each in self._mounts if is_within(path, each)), key=len, default="/")
+        is_local = point == "/" or not _NO_LOCAL_DISK.fullmatch(self._mounts[point])
+        is_own = _VOLATILE.match(path) or any(is_within(path, each) for each in self._own)
+        return is_local and not is_own and not Scope((path,)).mistakes()
+
+    def _is_code(self, path: str) -> bool:
+        """Return whether a file is a script or a setting. These are compared one by one."""
+        return (
+            path.endswith(SCRIPTS)
+            or path in self._application.settings.files
+            or path in self._application.unit.programs
+        )
+
+    def _is_scratch(self, path: str) -> bool:
+        return any(map(_is_scratch_name, path.split("/")[2:])) or self._is_log(path)
+
+    def _is_log(self, path: str) -> bool:
+        stem = re.sub(r"[.-][\d-]+(\.\w+)?$", "", path)  # A rotated log has a number or a date.
+        named = self._application.settings.logs | self._output
+        return bool({path, stem, parent_of(path)} & named) or any(fnmatchcase(stem, each) for each in _rotated())
+
+    @cached_property
+    def _started_s(self) -> float:
+        started_us = int(self._application.family[0].get("InactiveExitTimestampMonotonic") or 0)
+        return time.time() - time.monotonic() + started_us / 1e6 if self._pids else float("inf")
+
+    @cached_property
+    def _pids(self) -> list[str]:
+        return processes_in(each.get("ControlGroup", "") for each in self._application.family)
+
+    @cached_property
+    def _open(self) -> list[str]:
+        """The files that the processes have open for writing."""
+        found = set()
+        for link, path in embedded_databases.open_files(self._pids):
+            if link.endswith(("/fd/1", "/fd/2")):
+                self._output.add(path)
+            elif path.startswith("/") and path not in found and self._is_data(path):
+                with suppress(OSError):
+                    # The link has the rights of the descriptor (proc_pid_fd(5)). A container has other files.
+                    is_open = "/fd/" not in link or (
+                        os.lstat(link).st_mode & stat.S_IWUSR and os.path.samefile(link, path)
+                    )
+                    if is_open and os.path.isfile(path):
+                        found.add(path)
+        return sorted(found)
+
+
+def _is_volume(path: str) -> bool:
+    """Return whether a container's mount is meant for state. People also mount settings without `:ro`."""
+    is_other = _PROGRAMS.match(path) or _OF_MANY.fullmatch(path) or path.endswith((*SCRIPTS, *SETTINGS))
+    return not is_other and not _is_scratch_name(os.path.basename(path))
+
+
+def _is_scratch_name(name: str) -> bool:
+    return name in NEVER_COPIED or _SCRATCH.fullmatch(name) is not None
+
+
+def _place_of(file: str) -> str:
+    """Return the folder to which a file of data belongs. A store has further files beside it."""
+    if found := _OF_ONE.match(file):
+        return found[0]
+    return file if _OF_MANY.fullmatch(parent_of(file)) or file.startswith("/etc/") else parent_of(file)
+
+
+def _outermost(places: Mapping[str, str]) -> dict[str, str]:
+    return {
+        path: why for path, why in places.items() if not any(path != each and is_within(path, each) for each in places)
+    }
+
+
+def _expanded(pattern: str) -> Iterator[str]:
+    """Yield the paths of a row that are in use. For homes in one folder of their own, yield that folder."""
+    if not pattern.startswith("~"):
+        yield from [os.path.realpath(pattern)] if _entries(pattern) else ()
+        return
+    for line in Path("/etc/passwd").read_text("utf-8", "replace").splitlines():  # A directory server may be slow.
+        home = "".join(line.split(":")[5:6])
+        if home.startswith("/") and os.path.isdir(path := home + pattern[1:]):
+            yield os.path.realpath(path if _OF_MANY.fullmatch(parent_of(home)) else parent_of(home))
+
+
+def _entries(folder: str) -> list[os.DirEntry[str]]:
+    with suppress(OSError), os.scandir(folder) as entries:
+        return sorted((each for each, _ in zip(entries, range(MAX_ENTRIES), strict=False)), key=lambda each: each.name)
+    return []
+
+
+def _target(link: str) -> str:
+    with suppress(OSError):
+        return os.path.normpath(os.path.join(parent_of(link), os.readlink(link)))
+    return link
+
+
+def _head(path: str) -> bytes:
+    # The application's user may have replaced the file by a link or a pipe.
+    with suppress(OSError), open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb", 0) as file:
+        return file.read(SMALL_BYTES) or b""
+    return b""
+
+
+def _owner(path: str) -> int:
+    with suppress(OSError):
+        return os.lstat(path).st_uid
+    return 0
+
+
+@cache
+def _rotated() -> list[str]:
+    """Return the patterns of the logs that logrotate knows outside /var/log."""
+    found = []
+    for entry in _entries("/etc/logrotate.d"):
+        with suppress(OSError):
+            text = re.sub(r"(?s)\{.*?\n\s*\}|#[^\n]*", " ", Path(entry.path).read_text("utf-8", "replace"))
+            found += [each for each in text.replace('"', " ").split() if each[0] == "/" and not _VOLATILE.match(each)]
+    return found

@@ -1,0 +1,132 @@
+"""Runs one step: `python -m agents.storage.drbd STEP`. Job and result are JSON on the standard streams."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from agents.checks.step_program import serve
+from agents.common.linux import atomic_text
+from agents.runner.host import StepError, run
+from agents.storage.drbd import content, disks, host, jobs, maintenance, mounts, ports, records, settings
+from agents.storage.drbd.facts import Order
+
+Answer = Mapping[str, Any] | None
+
+
+def _guard(order: Order) -> None:
+    record, text = records.need(order.name), settings.guard(order.folders)
+    records.save(replace(record, units=sorted({*record.units, *order.units}), guarded=True))
+    for unit in order.units:
+        atomic_text.write(records.guard_file(unit), text)
+    if not order.units:
+        atomic_text.write(records.boot_file(order.name), settings.absence(order.folders))
+    run("systemctl", "daemon-reload")
+
+
+def _unguard(order: Order) -> None:
+    record = records.find(order.name)
+    units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
+    files = [each for each in map(records.guard_file, units) if each.exists()]
+    for file in map(records.guard_file, units):  # A power cut may have left only its folder.
+        atomic_text.delete(file)
+        with suppress(OSError):
+            file.parent.rmdir()
+    atomic_text.delete(records.boot_file(order.name))
+    if files or (record and record.units):
+        run("systemctl", "daemon-reload")
+    if record and record.guarded:
+        records.save(replace(record, units=(), guarded=False))
+
+
+def _unused(step: Callable[[Order], None], order: Order) -> None:
+    """Run a step that gives up a set-up. An old configuration can take a volume for new, but the node knows better."""
+    if (record := records.find(order.name)) and record.used:
+        raise StepError(f"the volume {order.name} has the service's data; see:  crm help guide/data")
+    step(order)
+
+
+def _tidy(order: Order) -> Answer:
+    record = records.need(order.name)
+    mounted = mounts.points(record.volume.device)
+    for each in (each for each in order.folders if each not in mounted):
+        content.set_aside(Path(each))
+    content.remove_places(order.name, order.folders)
+    changed = {each: content.changed_since(each, record.compared_ns) for each in content.kept_beside(order.folders)}
+    return {"kept": [each for each, path in changed.items() if not path], "late": list(filter(None, changed.values()))}
+
+
+def _put_back(order: Order) -> None:
+    if records.find(order.name):  # The record goes only after this step.
+        content.put_back(order.name)
+        _unguard(order)
+
+
+def _remove(order: Order, *, with_disk: bool) -> None:
+    _unguard(order)
+    if record := records.find(order.name):
+        disks.remove(record, with_disk=with_disk)
+
+
+def _reach(order: Order) -> Answer:
+    return {"reached": ports.reached(order.addresses, order.port)}
+
+
+_LOOKS: Final[Mapping[str, Callable[[Order], Answer]]] = {
+    "inspect": lambda order: asdict(host.inspect(order)),
+    "listen": lambda order: ports.listen(order.addresses, order.port),
+    "reach": _reach,
+    "hang_up": lambda order: ports.hang_up(order.addresses, order.port),
+    "measure": lambda order: asdict(maintenance.measure(order.name)),
+    "progress": lambda order: asdict(jobs.progress(order.name)),
+}
+_CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
+    "cancel": lambda _: None,
+    "join": lambda order: disks.join(records.need(order.name).volume),
+    "format": lambda order: disks.make_file_system(records.need(order.name).volume),
+    "guard": _guard,
+    "unguard": partial(_unused, _unguard),
+    "tidy": _tidy,
+    "drop_copies": content.drop_copies,
+    "put_back": _put_back,
+    "remove": partial(_remove, with_disk=False),
+    "drop_disk": lambda order: disks.remove(records.need(order.name), with_disk=False),
+    "enlarge": maintenance.enlarge,
+    "connect": maintenance.connect,
+    "reconnect": maintenance.reconnect,
+    "discard": lambda order: maintenance.reconnect(order, "--discard-my-data"),
+    "destroy": partial(_unused, partial(_remove, with_disk=True)),
+}
+_JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
+    "grow": maintenance.grow,
+    "compare": maintenance.compare,
+    "copy_in": partial(content.copy_in, last=False),
+    "finish_in": partial(content.copy_in, last=True),
+    "copy_out": partial(content.copy_out, last=False),
+    "finish_out": partial(content.copy_out, last=True),
+}
+
+
+def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
+    order = Order.of(job["order"])
+    if step in _LOOKS:
+        return _LOOKS[step](order) or {}
+    if step in _JOBS:
+        return asdict(jobs.start(order.name, partial(_JOBS[step], order)))
+    if step in ("create", "pair"):
+        if order.volume is None:
+            raise ValueError("expected a volume")
+        given = order.volume, job["password"], job["commands"]
+        work = partial(disks.create, *given) if step == "create" else lambda _: disks.pair(*given)
+        return asdict(jobs.start(order.name, work))
+    with jobs.alone(order.name):
+        content.thaw(order.name)  # Each change follows the end of a way back, or gives it up.
+        return _CHANGES[step](order) or {}
+
+
+if __name__ == "__main__":
+    serve(perform, StepError)

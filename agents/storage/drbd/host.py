@@ -1,0 +1,199 @@
+"""Finds out whether this node can have a volume, and what it offers for one. It changes nothing."""
+
+from __future__ import annotations
+
+import grp
+import json
+import os
+import pwd
+import re
+import shutil
+import socket
+import subprocess
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from agents.checks.problem import HostProblem, Unmet
+from agents.common.known_agents import resource_of
+from agents.runner.host import StepError, has_systemd, need, run
+from agents.storage.drbd import copying, disks, mounts, owners, ports, records, settings
+from agents.storage.drbd.facts import Folder, Host, Link, Order
+
+PORTS: Final = range(7789, 7889)
+BOOT = Path("/boot")
+_BLOCK: Final = 4096
+_PROGRAMS: Final = {"drbdadm": "drbd-utils", "rsync": "rsync", "mkfs.ext4": "e2fsprogs", "modprobe": "kmod"}
+_FILE_SYSTEMS: Final = ("ext4", "xfs")
+"""They write a preallocated file in place, and with direct I/O."""
+
+
+def inspect(order: Order) -> Host:
+    record = records.find(order.name)
+    own = record.volume.device if record else ""
+    found = Host(
+        os.uname().nodename,
+        folders={each: _folder(Path(each), own) for each in order.folders},
+        volume=record.volume if record else None,
+        guarded=bool(record and record.guarded),
+    )
+    if problems := list(_problems()):
+        return replace(found, problems=problems)
+    text = _drbd_settings()
+    if not record and re.search(rf'\bresource\s+"?{re.escape(resource_of(order.name))}"?\s', text):
+        problems.append(f"DRBD has a resource {resource_of(order.name)} already; expected another --name")
+    minors = re.findall(r"(?:/dev/drbd|\bminor\s+)(\d+)", " ".join((text, *map(str, Path("/dev").glob("drbd*")))))
+    disk = next(filter(Path.exists, (records.HOME, records.HOME.parent)))
+    found = replace(
+        found,
+        problems=problems,
+        drbd=disks.module_version() or 0,
+        users={each.pw_name: each.pw_uid for each in pwd.getpwall()},
+        groups={each.gr_name: each.gr_gid for each in grp.getgrall()},
+        maps_ids=owners.kernel_is_at_least(5, 12),
+        links=list(_links()),
+        minors=sorted(set(map(int, minors))),
+        ports=[each for each in PORTS if re.search(rf"[: ]{each}\s*;", text) or ports.is_taken(each)],
+        volume_groups=_volume_groups() if (order.anew or not record) and not order.device else {},
+        file_bytes=shutil.disk_usage(disk).free,
+        file_problem=_file_problem(disk),
+    )
+    return _with_device(found, order) if order.device else found
+
+
+def lasting(configured: Collection[str]) -> Iterator[HostProblem]:
+    """Yield the conditions of this node's volumes that no longer hold. `configured`: the cluster's DRBD resources."""
+    if not (found := records.every()):
+        return
+    for text in _problems():
+        yield HostProblem(Unmet.HOST_UNFIT, text, item=re.sub(r"\W+", "-", text)[:24])
+    for record in found:
+        volume = record.volume
+        if record.guarded and volume.resource not in configured:
+            cause = f"the configuration has no volume {volume.name}, but {volume.store} may have its only current data"
+            yield HostProblem(Unmet.BAD_SETTING, cause, "See Leftovers in", "crm help guide/data", item=volume.resource)
+            continue
+        needed = [records.resource_file(volume), *([Path(volume.disk)] if record.stage == records.Stage.MADE else [])]
+        for path in (each for each in needed if not each.exists()):
+            cause = f"the volume {volume.name} needs {path}, which is missing"
+            remedy = f"crm data replace {volume.name} {os.uname().nodename}"
+            yield HostProblem(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
+        for node, address in volume.addresses.items():
+            if ports.is_filtered(address, volume.port):
+                cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
+                yield HostProblem(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
+        for unit in (each for each in record.units if not records.guard_file(each).exists()):
+            cause = f"{unit} can start without its data, because {records.guard_file(unit)} is missing"
+            yield HostProblem(Unmet.BAD_SETTING, cause, "To write it", f"crm protect {unit}", item=unit)
+
+
+def next_kernel() -> str:
+    """Return the newest installed kernel, which boot loaders choose unless they are told otherwise."""
+    names = [each.name.removeprefix("vmlinuz-") for each in BOOT.glob("vmlinuz-[1-9]*")]
+    return max(names, key=lambda name: [int(each) for each in re.findall(r"\d+", name)], default="")
+
+
+def _problems() -> Iterator[str]:
+    if not has_systemd():
+        yield "systemd does not run on it"
+        return
+    if subprocess.call(("systemd-detect-virt", "--container", "--quiet")) == 0:
+        yield "it is a container, and DRBD needs a kernel of its own on each node; expected a machine, or --folder"
+        return
+    try:
+        need(_PROGRAMS)
+    except StepError as error:
+        yield str(error)
+    remedy = "install the package with that module (Ubuntu: linux-modules-extra; RHEL: kmod-drbd9x of ELRepo)"
+    if (major := disks.module_version()) is None:
+        yield f"its kernel {os.uname().release} has no module drbd; {remedy}"
+    elif (coming := next_kernel()) and disks.module_version("-k", coming) != major:
+        yield f"the kernel {coming}, which boots next, lacks the module drbd in version {major}; {remedy}"
+    parts = ("/usr/lib/ocf/resource.d/linbit/drbd", f"{settings.HANDLERS}/crm-fence-peer.sh")
+    if shutil.which("drbdadm") and not all(Path(each).exists() for each in parts):
+        yield "it lacks DRBD's agent or handlers; install drbd-pacemaker"
+
+
+def _folder(path: Path, own_device: str) -> Folder:
+    parent = next(filter(Path.is_dir, path.parents))
+    found = Folder(disk=parent.stat().st_dev, free_bytes=shutil.disk_usage(parent).free)
+    own = mounts.points(own_device) if own_device else []
+    inside = [point for _, point in mounts.table() if Path(point).is_relative_to(path) and point not in own]
+    if (real := os.path.realpath(path)) != str(path):
+        return replace(found, problem=f"{path} leads to {real}; expected that path")
+    if inside:
+        return replace(found, problem=f"{inside[0]} is a mount point; expected a folder within one file system")
+    if not path.is_dir():
+        return replace(found, problem=f"{path} is no folder" if path.exists() else "")
+    entries = size = 0
+
+    def counted() -> Iterator[tuple[Path, os.stat_result]]:
+        nonlocal entries, size
+        yield path, path.stat()
+        for name, each in copying.walk(path):
+            entries += 1
+            size += max(each.st_blocks * 512, _BLOCK) // (1 if each.st_mode & 0o40000 else max(each.st_nlink, 1))
+            yield path / name, each
+
+    names = owners.of_files(counted())
+    return replace(
+        found, exists=True, entries=entries, size_bytes=size, users=list(names["users"]), groups=list(names["groups"])
+    )
+
+
+def _drbd_settings() -> str:
+    files = (records.DRBD.with_suffix(".conf"), *records.DRBD.glob("*"))
+    return re.sub("#.*", "", "\n".join(each.read_text(errors="replace") for each in files if each.is_file()))
+
+
+def _links() -> Iterator[Link]:
+    routes = (each for family in ("-4", "-6") for each in json.loads(run("ip", "-json", family, "route") or "[]"))
+    routed, named = {each.get("dev") for each in routes if each.get("dst") == "default"}, set()
+    with suppress(OSError):
+        named = {each[4][0] for each in socket.getaddrinfo(os.uname().nodename, None)}
+    for interface in json.loads(run("ip", "-json", "address", "show", "up")):
+        for each in interface.get("addr_info", ()):
+            if each.get("scope") == "global" and not any(map(each.get, ("secondary", "temporary", "tentative"))):
+                address = f"{each['local']}/{each['prefixlen']}"
+                yield Link(address, interface["ifname"] in routed, each["local"] in named)
+
+
+def _volume_groups() -> dict[str, int]:
+    """Return the groups of this node alone: writable, complete, not shared, and not on DRBD or a network."""
+    if not shutil.which("pvs"):
+        return {}
+    columns = "vg_name,vg_free,vg_attr,vg_systemid,pv_name"
+    listed = run("pvs", "--noheadings", "--units=b", "--nosuffix", "--separator=|", "--options", columns)
+    free, unfit = {}, {""}
+    for name, size, attributes, system, device in (line.strip().split("|") for line in listed.splitlines()):
+        free[name] = int(size or 0)
+        if not re.fullmatch("w.--.-", attributes) or system or not _is_local(device):
+            unfit.add(name)
+    return {name: size for name, size in free.items() if name not in unfit}
+
+
+def _is_local(device: str) -> bool:
+    below = run("lsblk", "--inverse", "--noheadings", "--raw", "--output", "KNAME,TYPE,TRAN", device)
+    return not re.search(r"^(drbd|loop|nbd|rbd)|\b(mpath|iscsi|fc|fcoe|usb)\b", below, re.MULTILINE)
+
+
+def _file_problem(disk: Path) -> str:
+    if (
+        kind := run("findmnt", "--noheadings", "--output", "FSTYPE", "--target", disk).split()[-1]
+    ) not in _FILE_SYSTEMS:
+        return f"{disk} is on {kind}, and a file needs {' or '.join(_FILE_SYSTEMS)}"
+    return "" if owners.kernel_is_at_least(5, 10) else "a file needs Linux 5.10"
+
+
+def _with_device(found: Host, order: Order) -> Host:
+    device, real = order.device, Path(order.device).resolve()
+    if found.volume and Path(found.volume.store).resolve() == real and not order.anew:
+        return replace(found, device=found.volume.store)
+    if problem := disks.device_problem(device):
+        return replace(found, device_problem=problem)
+    # The kernel may give the name sdb to another disk at the next boot.
+    stable = (each for kind in ("by-id", "by-path") for each in sorted(Path("/dev/disk", kind).glob("*")))
+    name = next((str(each) for each in stable if each.resolve() == real and re.fullmatch(r"[\w.:-]+", each.name)), "")
+    return replace(found, device=name if name and str(real) == device else device, device_bytes=disks.size_of(device))

@@ -1,0 +1,125 @@
+"""Looks after a volume that serves: measures it, lets it grow, compares its copies, and connects them again.
+
+Each function can be repeated after a power cut. None writes to the volume past DRBD and the file system's own tools.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import time
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from agents.common.linux.drbd_events import Events
+from agents.runner.host import StepError, run
+from agents.storage.drbd import content, disks, mounts, records
+from agents.storage.drbd.facts import Gauge, Order, Room, Volume, with_metadata
+from agents.storage.drbd.jobs import Tell
+
+RESIZE_S: Final = 120
+"""Time for the peer to learn the new size."""
+_LOOK_AGAIN_S: Final = 0.5
+
+
+def measure(name: str) -> Gauge:
+    if (record := records.find(name)) is None:
+        return Gauge()
+    volume = record.volume
+    found = Gauge(volume, _events(volume), disks.size_of(volume.disk), _device_bytes(volume), _spare_bytes(volume))
+    if str(root := content.root_of(name)) not in mounts.points(volume.device):
+        return found
+    with suppress(OSError):  # The file system may have failed.
+        usage = shutil.disk_usage(root)
+        return replace(found, used_bytes=usage.used, free_bytes=usage.free)
+    return found
+
+
+def enlarge(order: Order) -> None:
+    """Enlarge the disk below DRBD. DRBD's metadata stay in their place until `grow`."""
+    record = records.need(order.name)
+    disks.note_size(record.volume)
+    disks.enlarge(record.volume, order.size_bytes)
+    records.save(replace(record, volume=replace(record.volume, size_bytes=disks.size_of(record.volume.disk))))
+
+
+def grow(order: Order, _: Tell) -> None:
+    """Let DRBD and the mounted file system fill the enlarged disks."""
+    volume = records.need(order.name).volume
+    content.enter(order.name)
+    run("drbdadm", "resize", volume.resource)
+    deadline = time.monotonic() + RESIZE_S
+    while with_metadata(_device_bytes(volume)) < order.size_bytes:
+        if time.monotonic() > deadline:
+            raise StepError("DRBD has not taken the new size; dmesg says why")
+        time.sleep(_LOOK_AGAIN_S)
+    run("resize2fs", volume.device)
+
+
+def compare(order: Order, tell: Tell) -> None:
+    """Let DRBD compare all blocks with the peer's. It counts those that differ as out of sync."""
+    volume = records.need(order.name).volume
+    if not _flow(volume).startswith("Verify"):
+        run("drbdadm", "--", "--start=0", "verify", volume.resource)
+    while (flow := _flow(volume)).startswith("Verify"):
+        tell("compared", int(_device_bytes(volume) * _compared_percent(volume) / 100))
+        time.sleep(_LOOK_AGAIN_S)
+    if flow != "Established":
+        raise StepError("the connection has ended during the comparison")
+
+
+def connect(order: Order) -> None:
+    """Attach the disk, and connect to the peer, as far as that is not so."""
+    volume = records.need(order.name).volume
+    disks.provide(volume)
+    run("drbdadm", "adjust", volume.resource)
+
+
+def reconnect(order: Order, *options: str) -> None:
+    """Connect anew. DRBD then sends the blocks that are out of sync."""
+    volume = records.need(order.name).volume
+    if _state(volume).is_primary:
+        raise StepError(f"it serves the volume {order.name}, so it keeps its data")
+    with suppress(StepError):  # DRBD may have given up the connection.
+        run("drbdadm", "disconnect", volume.resource)
+    run("drbdadm", "connect", *options, volume.resource)
+
+
+def _events(volume: Volume) -> str:
+    with suppress(OSError, StepError):
+        return run("drbdsetup", "events2", "--now", "--statistics", volume.resource)
+    return ""
+
+
+def _state(volume: Volume) -> Events:
+    return Events.of(volume.resource, _events(volume))
+
+
+def _flow(volume: Volume) -> str:
+    return _state(volume).of_peer("replication")
+
+
+def _compared_percent(volume: Volume) -> float:
+    """DRBD 9 has it in its events, and DRBD 8.4 in /proc."""
+    own = re.search(rf"(?ms)^ *{volume.minor}: .*?(?=^ *\d+: |\Z)", Path("/proc/drbd").read_text(encoding="ascii"))
+    if own is None:
+        return float(_state(volume).of_peer("done") or 0)
+    found = re.search(r"verified: *([\d.]+)", own[0])
+    return float(found[1]) if found else 0
+
+
+def _device_bytes(volume: Volume) -> int:
+    with suppress(FileNotFoundError):
+        return 512 * int(Path("/sys/block", Path(volume.device).name, "size").read_text(encoding="ascii"))
+    return 0
+
+
+def _spare_bytes(volume: Volume) -> int:
+    with suppress(OSError, StepError):
+        if volume.room == Room.LVM:
+            return int(run("vgs", "--noheadings", "--units=b", "--nosuffix", "--options", "vg_free", volume.place))
+        if volume.room == Room.FILE:
+            return shutil.disk_usage(records.HOME).free
+    return 0

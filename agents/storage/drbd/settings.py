@@ -1,0 +1,83 @@
+"""The texts that DRBD and systemd get for a volume. This module does no I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from agents.storage.drbd.facts import HOME, Room, Volume
+
+HANDLERS: Final = "/usr/lib/drbd"
+_RATES: Final = "resync-rate 20M; c-min-rate 20M; c-max-rate 200M; c-fill-target 1M;"
+"""By default, DRBD slows a resync down to 250 KiB/s beside other writes. The failover could be gone for days."""
+_HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
+
+
+def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
+    """Return the resource file (drbd.conf(5)). `commands`: the folder in which the handlers find Vigil's commands.
+
+    Without the long timeout, the handler would let a primary that is cut off write on before it is fenced.
+    """
+    if not re.fullmatch("[0-9a-f]{32,62}", secret):
+        raise ValueError("expected a secret of 32 to 62 hex digits")
+    nine, fencing = major >= 9, "fencing resource-and-stonith;"
+    script = f"PATH={commands}:$PATH {HANDLERS}/crm-{{}}-peer{'.9' if nine else ''}.sh"
+    lines = [
+        f"device {volume.device};",
+        "meta-disk internal;",
+        "net {",
+        "  protocol C;",
+        "  cram-hmac-alg sha256;",
+        f'  shared-secret "{secret}";',
+        "  verify-alg sha256;",
+        *([f"  {fencing}"] if nine else []),
+        "}",
+        *(["options { auto-promote no; }"] if nine else []),
+        f"disk {{ {'' if nine else f'{fencing} '}{_RATES} }}",
+        "handlers {",
+        f'  fence-peer "{script.format("fence")} --timeout 9999999";',
+        f'  {"unfence-peer" if nine else "after-resync-target"} "{script.format("unfence")}";',
+        "}",
+        # Each node has its own file, and DRBD does not use the name of the peer's disk.
+        f"disk {volume.disk};",
+    ]
+    for number, (node, address) in enumerate(sorted(volume.addresses.items())):
+        place = f"ipv6 [{address}]" if ":" in address else address
+        lines.append(f"on {node} {{ {f'node-id {number}; ' if nine else ''}address {place}:{volume.port}; }}")
+    return _HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
+
+
+def boot_unit(volume: Volume) -> str:
+    """Return the unit that provides the disk before the cluster starts; "" if the disk is always there."""
+    if volume.room == Room.DEVICE:
+        return ""
+    # Direct I/O keeps a second page cache out of the path of a write. A discard would punch holes into the file.
+    attach = (
+        "modprobe -q loop || true; "
+        f"loop=$$(losetup --find --show --nooverlap --direct-io=on {volume.store}); "
+        "echo 0 > /sys/block/$${loop#/dev/}/queue/discard_max_bytes; "
+        f"ln -sfn $$loop {volume.disk}"
+    )
+    start = attach if volume.room == Room.FILE else f"test -b {volume.store} || lvchange -ay {volume.store}"
+    return (
+        f"{_HEAD}[Unit]\nDescription=Disk of the volume {volume.name}\nBefore=vigild.service\n"
+        f"RequiresMountsFor={HOME}\n\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh -ec '{start}'\n"
+    )
+
+
+def guard(folders: Sequence[str]) -> str:
+    """Return the drop-in that lets a unit start only on the volume.
+
+    An unmet condition skips a start without an error (systemd.unit(5)), so the upgrade of a package goes on.
+    """
+    return _HEAD + "[Unit]\n" + "".join(f"ConditionPathIsMountPoint={each.replace('%', '%%')}\n" for each in folders)
+
+
+def absence(folders: Sequence[str]) -> str:
+    """Return the lines that remove empty folders at each boot (tmpfiles.d(5)).
+
+    A container has no unit that could be guarded. But podman does not start it without the folders of its volumes.
+    """
+    plain = (re.sub(r"[*?[]", r"[\g<0>]", each).replace("%", "%%").replace('"', '\\"') for each in folders)
+    return _HEAD + "".join(f'r! "{each}"\n' for each in plain)

@@ -1,0 +1,181 @@
+"""Recognises stores: files that an application keeps open and rewrites in place. `database_watch` does so all the time.
+
+A store needs a copy of one moment, and the mirror carries files one by one. Its use gives it away, whatever its format:
+
+| file | is open for | its former bytes |
+|---|---|---|
+| store | reading and writing, or mapped for writing | change |
+| log | appending, or only writing | stay, until it is emptied |
+| upload | anything | stay. It grows, or fills the room that it has reserved |
+| lock | anything | do not matter. It is empty, has a process id, or is named like a lock |
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+import zlib
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from agents.storage.mirror import tree
+from agents.storage.mirror.tree import Entry
+
+MAX_STORES: Final = 100
+"""So many stores of one service are named."""
+BLOCK, FIRST_BLOCKS, MAX_BLOCKS = 4096, 16, 256
+"""Of a larger file, a sample has the first blocks, and others up to its end."""
+GLANCE_S: Final = 1.0
+"""For so long `presumed` watches a file of an unknown format, to tell an upload."""
+_SQLITE: Final = b"SQLite format 3\0"
+_FORMATS: Final = (
+    (0, _SQLITE),
+    (0, b"TDB file\n"),
+    (16, bytes.fromhex("dec0efbe")),  # LMDB
+    (16, bytes.fromhex("edda0ced")),  # Bolt
+    (0, b"MANIFEST-"),  # the file CURRENT of LevelDB and RocksDB
+)
+"""Offset and mark of some formats. Such a file counts as soon as it is open, before its first write."""
+_SQLITE_PART: Final = re.compile(r"(?<=[^/])-(wal|shm|journal)$")
+_MANIFEST: Final = re.compile(r"/MANIFEST-\d+$")
+_DISPENSABLE: Final = re.compile(
+    r"[/._-](lock|lck|pid)(file|\.mdb)?$|/\.[^/]+\.sw[a-p]$|/dovecot[.-][^/]*$", re.IGNORECASE
+)
+"""Locks, vim's swap files, and the indexes that Dovecot repairs from the mails."""
+
+
+class Use(NamedTuple):
+    """A process has a file open for writing. `updates`: it can read and write anywhere. `offset`: None if mapped."""
+
+    pid: int
+    updates: bool
+    offset: int | None
+
+
+class Sample(NamedTuple):
+    """`parts`: offset, length and checksum of some bytes. `has_gaps`: a block was all zeros."""
+
+    entry: Entry
+    parts: tuple[tuple[int, int, int], ...]
+    has_gaps: bool
+
+    @property
+    def is_partial(self) -> bool:
+        return self.entry.size > BLOCK * MAX_BLOCKS
+
+
+def main_file(name: str) -> str:
+    """Return the file by which a store is named, for each of its known parts."""
+    return _MANIFEST.sub("/CURRENT", _SQLITE_PART.sub("", name))
+
+
+def is_sqlite(name: str) -> bool:
+    return _head(name).startswith(_SQLITE)
+
+
+def has_format(name: str) -> bool:
+    head = _head(name)
+    return any(head.startswith(mark, offset) for offset, mark in _FORMATS)
+
+
+def sample_of(name: str) -> Sample | None:
+    """Return None for what cannot be a store."""
+    with suppress(OSError):
+        if not _DISPENSABLE.search(name) and (entry := tree.look(name)) and entry.kind == tree.FILE:
+            count, parts = -(-entry.size // BLOCK), []
+            numbers = {*range(min(count, FIRST_BLOCKS)), *range(count - 1, 0, -max(1, -(-count // MAX_BLOCKS)))}
+            with tree.opened(name) as file:
+                for start in sorted(each * BLOCK for each in numbers):
+                    block = os.pread(file.fileno(), BLOCK, start)
+                    if data := block.strip(b"\0"):  # Zeros may be room that an upload has reserved.
+                        parts.append((start + block.index(data[:1]), len(data), zlib.crc32(data)))
+            return Sample(entry, tuple(parts), len(parts) < len(numbers))
+    return None
+
+
+def is_rewritten(before: Sample) -> bool:
+    """Return whether other data have taken the place of sampled ones. A truncation leaves none, or zeros."""
+    with suppress(OSError), tree.opened(before.entry.name) as file:
+        now = os.fstat(file.fileno())
+        if now.st_ino == before.entry.inode and now.st_size >= before.entry.size:
+            found = ((os.pread(file.fileno(), length, start), mark) for start, length, mark in before.parts)
+            return any(any(data) and zlib.crc32(data) != mark for data, mark in found)
+    return False
+
+
+def is_store(entry: Entry, uses: Collection[Use], *, rewritten: bool) -> bool:
+    """Judge a file that is open for writing."""
+    if main_file(entry.name) != entry.name and has_format(main_file(entry.name)):
+        return True
+    updating = [each for each in uses if each.updates]
+    if not updating or not entry.size or any(_head(entry.name).split()[:1] == [b"%d" % each.pid] for each in uses):
+        return False
+    # An upload of a database is written from its beginning to its end.
+    opened = has_format(entry.name) and any(each.offset != entry.size for each in updating)
+    return rewritten or opened or any(each.offset is None for each in updating)
+
+
+def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep) -> list[str]:
+    """Return the stores among some files at one look. An idle one counts if it is open as only a store would be."""
+    samples = list(filter(None, map(sample_of, names)))
+    used = uses_of([each.entry for each in samples])
+    if used:
+        wait(GLANCE_S)
+    found = set()
+    for before in (each for each in samples if each.entry.name in used):
+        uses, now = used[before.entry.name], tree.look(before.entry.name)
+        steady = now is not None and now.size == before.entry.size
+        idle = steady and not before.has_gaps and all(each.offset != before.entry.size for each in uses)
+        rewritten = idle or is_rewritten(before)
+        if (steady or rewritten) and is_store(before.entry, uses, rewritten=rewritten):
+            found.add(main_file(before.entry.name))
+    return sorted(found)[:MAX_STORES]
+
+
+def open_files(pids: Iterable[str] | None = None) -> Iterator[tuple[str, str]]:
+    """Yield each link in /proc that leads to an open or a writably mapped file, and the path in its process's view."""
+    for pid in filter(str.isdecimal, os.listdir("/proc")) if pids is None else pids:
+        with suppress(OSError):
+            links = [f"/proc/{pid}/fd/{each}" for each in os.listdir(f"/proc/{pid}/fd")]
+            for line in Path(f"/proc/{pid}/maps").read_bytes().splitlines():
+                if b" rw-s " in line:
+                    start, end = (int(each, 16) for each in line.split()[0].split(b"-"))
+                    links.append(f"/proc/{pid}/map_files/{start:x}-{end:x}")
+            for link in links:
+                with suppress(OSError):
+                    yield link, os.readlink(link)
+
+
+def uses_of(entries: Collection[Entry]) -> dict[str, list[Use]]:
+    """Return the writers of some files. A container has other paths, so last name and inode identify a file."""
+    names = {(os.path.basename(each.name), each.inode): each.name for each in entries}
+    endings, found = {ending for ending, _ in names}, dict[str, list[Use]]()
+    for link, path in open_files() if names else ():
+        if (ending := os.path.basename(path)) in endings:
+            with suppress(OSError):
+                # Only root can follow the links of mappings.
+                inode = os.stat(link if "/fd/" in link else f"{link.partition('/map_files/')[0]}/root{path}").st_ino
+                if (name := names.get((ending, inode))) and (use := _use(link)):
+                    found.setdefault(name, []).append(use)
+    return found
+
+
+def _use(link: str) -> Use | None:
+    _, _, pid, kind, number = link.split("/")
+    if kind != "fd":
+        return Use(int(pid), True, None)
+    lines = Path(f"/proc/{pid}/fdinfo/{number}").read_bytes().splitlines()  # proc_pid_fdinfo(5)
+    fields = dict(line.partition(b":")[::2] for line in lines)
+    mode = int(fields[b"flags"], 8) & (os.O_ACCMODE | os.O_APPEND)
+    return Use(int(pid), mode == os.O_RDWR, int(fields[b"pos"])) if mode & os.O_ACCMODE else None
+
+
+def _head(name: str) -> bytes:
+    with suppress(OSError):
+        if tree.look(name):  # A read from a pipe would take the application's data.
+            with tree.opened(name) as file:
+                return file.read(32)
+    return b""

@@ -1,0 +1,394 @@
+"""Serves the files of this node to the spares. Each has a thread and a feed, so a slow one holds nobody up.
+
+A connection is a series of rounds:
+
+    spare    wishes: the names that it has found different
+    source   the entries of the changed and wished names, and the next page of a full comparison
+    spare    fetches some of them with rsync, and hears which of those were written meanwhile. This can be repeated.
+             It can also ask whether a file was only renamed, or for the blocks of a sparse one
+    spare    the names that it could not place
+    source   the names that are gone, the tick that the spare has reached, and what it is still owed
+
+A file that is being written waits for a later round. A name is deleted or replaced only after its content has arrived
+under its new name.
+"""
+
+from __future__ import annotations
+
+import math
+import socket
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import Any, Final
+
+from agents.common.formats.mirror_attributes import MAX_LAG_S
+from agents.storage.mirror import embedded_databases, external_links, file_writer, renames, tree
+from agents.storage.mirror.journal import Change, Feed
+from agents.storage.mirror.local_copy import LocalCopy
+from agents.storage.mirror.rules import WRITEBACK_S, Progress
+from agents.storage.mirror.transfer import rsync, sparse_files
+from agents.storage.mirror.transfer.connection import BROKEN, LEVEL, VERSION, Certificates, Link, Server
+from agents.storage.mirror.tree import Entry
+
+PAGE: Final = 2000
+IDLE_S: Final = 0.5
+GATHER_S: Final = 0.05
+OPEN_S: Final = 30.0
+"""A file that stays open, such as a log, is sent as it is after this time. After twice as long, it is stuck."""
+WISHED_OPEN_S: Final = 3.0
+"""The same for a file without which the spare is not complete."""
+QUIET_S, REMOVAL_S = 0.4, 5.0
+"""Deletions wait for a pause, up to a limit. So the spare sees the whole of an `rm -r`."""
+_WISHED: Final = 0
+"""The tick of a wish. Nobody knows when that file has changed."""
+
+
+class Standing:
+    """What a spare has confirmed. It has all files that were closed before `as_of`.
+
+    `heard`: when it has last got on. `restless`: a file that changes during each transfer. `lacking`: the files that
+    it was known to lack while the service ran. A planned move has asked about them. `owed`: the names that were
+    put off or have failed, each with the time of its oldest change that has not arrived.
+    """
+
+    def __init__(self, now: float) -> None:
+        self.as_of = self.heard = now
+        self.tick: int | None = None
+        self.link: Link | None = None
+        self.busy, self.restless = False, ""
+        self.lacking: frozenset[str] = frozenset()
+        self.owed: Mapping[str, float] = {}
+
+
+class Source:
+    """`final`: the service has stopped, so nothing waits any longer. `wake` is called when a spare has caught up."""
+
+    def __init__(
+        self,
+        copy: LocalCopy,
+        listener: socket.socket,
+        certificates: Certificates,
+        members: Collection[str],
+        wake: Callable[[], None],
+    ) -> None:
+        self.copy, self.members, self.wake, self.final = copy, members, wake, False
+        self.max_lag_s: float = MAX_LAG_S
+        self._began = time.monotonic()
+        self._spares: dict[str, Standing] = {}
+        self._server = Server(listener, certificates, self._serve)
+
+    def close(self) -> None:
+        self._server.close()
+
+    @property
+    def links(self) -> list[str]:
+        """The roots that have become links."""
+        with suppress(OSError):
+            return [each.name for each in map(tree.look, self.copy.scope.roots) if each and each.kind == tree.LINK]
+        return []
+
+    def standing(self, node: str) -> Standing:
+        return self._spares.setdefault(node, Standing(self._began))
+
+    def progress(self) -> dict[str, Progress]:
+        now, known, found = time.monotonic(), set(self.copy.notes.stores), {}
+        for node in self.members:
+            each = self.standing(node)
+            ages = (
+                now - since
+                for name, since in each.owed.items()
+                if known and embedded_databases.main_file(name) in known
+            )
+            found[node] = Progress(now - each.as_of, each.tick, max(ages, default=0))
+        return found
+
+    def _serve(self, link: Link) -> None:
+        standing, hello = self.standing(link.identify(self.members)), link.receive()
+        if standing.link is not None:
+            standing.link.cut()
+        standing.link = link
+        try:
+            if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
+                raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
+            with self.copy.journal.feed() as feed:
+                _Session(self, link, feed, standing, modern="level" in hello).run()
+        except BROKEN as error:
+            standing.busy = False
+            link.send(refused=f"on the primary: {error}")
+
+
+class _Session:
+    def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing, *, modern: bool) -> None:
+        self._modern = modern
+        self._source, self._link, self._feed, self._standing = source, link, feed, standing
+        self._copy, self._journal, self._scope = source.copy, source.copy.journal, source.copy.scope
+        self._term = source.copy.term
+        self._listing: Iterator[Entry] | None = None
+        self._compared = 0.0
+        self._catching_up = True
+        """The feed does not have all that the spare lacks."""
+        self._changes: dict[str, Change] = {}
+        self._deferred: dict[str, Change] = {}
+        self._refused: dict[str, frozenset[str]] = {}
+        """The files that the spare could not place, with their origins."""
+        self._moved_open: set[str] = set()
+        self._owed = dict(standing.owed)
+        self._told_stores: Sequence[str] | None = None
+
+    @property
+    def _open_s(self) -> float:
+        return min(OPEN_S, self._source.max_lag_s / 2)
+
+    def run(self) -> None:
+        notes, standing = self._copy.notes, self._standing
+        self._link.send(term=self._term, position=notes.position[:3], history=notes.history, level=LEVEL)
+        request = self._link.receive()
+        while True:
+            as_of, tick = self._round(request["wishes"])
+            request = self._link.receive()
+            standing.busy = False
+            lacking = frozenset(request.get("lacking", ()))
+            if not self._source.final:
+                standing.lacking = lacking
+            if request["reached"] and tick is not None and lacking <= standing.lacking:
+                if self._catching_up or tick != standing.tick:
+                    standing.heard = time.monotonic()
+                news = self._catching_up or (self._source.final and tick != standing.tick)
+                standing.owed = self._owed
+                standing.as_of, standing.tick, self._catching_up = as_of, tick, False
+                if news:
+                    self._source.wake()
+
+    def _round(self, wishes: list[str]) -> tuple[float, int | None]:
+        """Return the time and the tick that the spare has reached if it has no more wishes."""
+        asked = time.monotonic()
+        if not all(map(self._scope.has, wishes)):
+            raise ValueError("a wish is outside the configured paths")
+        self._journal.put_back(self._feed, dict.fromkeys(wishes, Change(_WISHED, asked)))
+        if not (wishes or self._feed.gap or (self._listing and self._catching_up)):
+            patience_s = GATHER_S if self._source.final and self._deferred else IDLE_S
+            if self._feed.news.wait(patience_s + GATHER_S):
+                time.sleep(GATHER_S)
+        page, began = self._page(), time.monotonic()
+        (self._changes, tick), self._deferred, self._moved_open = self._journal.take(self._feed), {}, set()
+        found = {name: self._look(name) for name in self._changes}
+        offered = self._offer(found, page)
+        failed = self._answer(offered)
+        origins = self._origins()
+        self._refused = {name: origins.get(name, frozenset()) for name in failed}
+        self._note_owed()
+        owed = self._deferred.items()
+        stuck = {name for name, each in owed if found[name] and began - each.since > 2 * self._open_s}
+        gone = self._gone([name for name, entry in found.items() if entry is None], origins, stuck, bool(page))
+        self._journal.put_back(self._feed, self._deferred)
+        held = renames.with_folders(renames.former_names(origins, {*failed, *stuck})) & self._deferred.keys()
+        causes = dict.fromkeys(stuck, "it is rewritten all the time")
+        causes |= {name: "its former content has not arrived under its new name" for name in held if found[name]}
+        if not self._modern:  # Version 0.3.0 cannot tell that it lacks a file.
+            self._standing.restless, causes, held = min(stuck, default=""), {}, set()
+        tick = min([tick, *(each.tick - 1 for name, each in owed if name not in causes and name not in held)])
+        links = self._source.links
+        unknown = self._feed.gap or links or (self._catching_up and (self._listing is not None or tick < _WISHED))
+        reached = None if unknown else max(tick, self._standing.tick or 0)
+        self._tell(
+            gone=gone,
+            empty=[*(root for root in self._scope.roots if self._look(root) is None), *self._copy.covered],
+            links=links,
+            covered=sorted(self._copy.covered),
+            stuck=causes,
+            reached=reached,
+            waited_s=began - asked,
+            owed_s=max((began - each.since for _, each in owed), default=0),
+            **self._news_of_stores(),
+        )
+        return began, reached
+
+    def _note_owed(self) -> None:
+        def since(name: str) -> float:
+            change = self._changes.get(name)
+            if change and change.tick != _WISHED:
+                return change.since
+            # A spare that has just connected may have any old version.
+            return self._standing.owed.get(name, -math.inf) if self._catching_up else self._standing.as_of
+
+        names = (*self._deferred, *self._refused)
+        self._owed = {name: min(self._owed.get(name, math.inf), since(name)) for name in names}
+
+    def _news_of_stores(self) -> dict[str, Sequence[str]]:
+        told, self._told_stores = self._told_stores, self._copy.notes.stores
+        return {} if told == self._told_stores else {"stores": self._told_stores}
+
+    def _look(self, name: str) -> Entry | None:
+        """Return what a spare should have. A root that has become a link must not replace its files."""
+        entry = tree.look(name)
+        return None if entry and entry.kind == tree.LINK and name in self._scope.roots else entry
+
+    def _origins(self) -> dict[str, frozenset[str]]:
+        """Return the former names of all that has not arrived yet."""
+        found = dict(self._refused)
+        for name, change in (*self._changes.items(), *self._journal.peek(self._feed).items()):
+            if change.origins:
+                found[name] = found.get(name, frozenset()) | change.origins
+        return found
+
+    def _offer(self, found: Mapping[str, Entry | None], page: Mapping[str, Any]) -> dict[str, Entry]:
+        offered = {name: entry for name, entry in found.items() if entry and not self._waits(entry)}
+        origins = self._origins()
+        files = [name for name, entry in offered.items() if entry.kind != tree.FOLDER]
+        owed = renames.former_names(origins, {*self._deferred, *self._refused})
+        for name in (owed | renames.former_names(origins, files)) & offered.keys():
+            # The limit keeps a name from starving that is rotated in each round. Swapped names cannot wait at all.
+            patient = name in owed or time.monotonic() - self._changes[name].since < REMOVAL_S
+            if patient and name not in renames.former_names(origins, [name]):
+                self._deferred[name] = self._changes[name]
+                del offered[name]
+                if name not in owed:
+                    self._feed.news.set()
+        self._standing.busy = bool(offered or page)
+        moved = [name for name in offered if self._changes[name].moves_folder]
+        links = external_links.targets(self._scope, (*offered.values(), *page.get("page", ())))
+        # Version 0.3.0 needs `unpacked`.
+        self._tell(entries=list(offered.values()), moved=moved, unpacked=False, outward=links, **page)
+        return offered
+
+    def _answer(self, offered: Mapping[str, Entry]) -> list[str]:
+        """Serve the requests of the spare. Return the names that it could not place."""
+        while True:
+            match self._link.receive():
+                case {"renamed": pairs}:
+                    self._tell(sums=self._sums(pairs, offered))
+                case {"sparse": name}:
+                    sparse_files.send(self._link, offered[name])
+                case {"fetch": names} if names:
+                    self._transfer([offered[name] for name in names])
+                case last:
+                    return list(last.get("failed", ()))
+
+    def _sums(self, pairs: Mapping[str, str], offered: Mapping[str, Entry]) -> dict[str, str]:
+        """Return the digests of the files that the spare may take from their old names."""
+        origins, sums = self._origins(), {}
+        for name, old in pairs.items():
+            if self._scope.has(old) and (tree.look(old) is None or old in renames.former_names(origins, [name])):
+                sums[name] = sparse_files.digest(name, offered[name].size)
+        self._journal.drain()
+        return {
+            name: each for name, each in sums.items() if each and not self._is_spoilt(offered[name], tree.look(name))
+        }
+
+    def _gone(
+        self, missing: Iterable[str], origins: Mapping[str, frozenset[str]], stuck: Collection[str], comparing: bool
+    ) -> list[str]:
+        """Return the missing names that the spare may delete now. The others wait."""
+        owed = {*self._deferred, *self._refused, *self._journal.peek(self._feed)}
+        held = renames.with_folders(renames.former_names(origins, owed))
+        # Nobody knows what was renamed while the spare was away.
+        wished = any(each.tick == _WISHED and name not in stuck for name, each in self._deferred.items())
+        unsure = self._feed.gap or (self._catching_up and (comparing or wished))
+        gone = []
+        for name in missing:
+            if unsure or name in held or self._is_unfinished(name):
+                self._deferred[name] = self._changes[name]
+            else:
+                gone.append(name)
+        return gone
+
+    def _tell(self, **message: object) -> None:
+        """Send what was read from the disk, unless the folders were swapped meanwhile."""
+        self._copy.check_ground()
+        if self._copy.term != self._term:
+            raise OSError("a new term has begun")
+        self._link.send(tick=self._journal.drain(), **message)
+
+    def _page(self) -> dict[str, Any]:
+        gap = self._feed.gap
+        if gap:
+            self._feed.gap, self._catching_up = False, True
+        first = gap or (self._listing is None and time.monotonic() - self._compared > self._copy.compare_s)
+        if first:
+            self._journal.drain()  # After an overflow, this waits for the new watches.
+            self._listing = tree.walk(self._scope)
+        if self._listing is None:
+            return {}
+        entries = list(islice(self._listing, PAGE))
+        self._standing.heard = time.monotonic()
+        if len(entries) < PAGE:
+            self._listing, self._compared = None, time.monotonic()
+        return {"page": entries, "seen": list(map(self._seen, entries)), "first": first, "last": self._listing is None}
+
+    def _seen(self, entry: Entry) -> tuple[str, int]:
+        """Return the term and the tick since which a file is known to be unchanged."""
+        with suppress(OSError):
+            if (row := self._copy.ledger.row(entry.name)) and row.stamp == entry.stamp:
+                return row.term, row.tick
+        return self._term, self._journal.tick
+
+    def _is_overdue(self, name: str) -> bool:
+        change = self._changes[name]
+        limit_s = WISHED_OPEN_S if change.tick == _WISHED and self._catching_up else self._open_s
+        return self._source.final or name in self._moved_open or time.monotonic() - change.since > limit_s
+
+    def _waits(self, entry: Entry) -> bool:
+        name, change = entry.name, self._changes[entry.name]
+        recent = entry.kind == tree.FILE and time.time() - entry.ctime_ns / 1e9 < OPEN_S
+        if recent and not change.closed and not self._is_overdue(name) and tree.has_writer(name):
+            if change.origins:  # The application looks for it at the new place from now on.
+                self._moved_open.add(name)
+            else:
+                self._deferred[name] = change
+        return name in self._deferred
+
+    def _transfer(self, entries: list[Entry]) -> None:
+        # A busy log changes during each transfer. If its former content is still there, that part is whole.
+        growing = (each for each in entries if each.kind == tree.FILE and self._is_overdue(each.name))
+        sums = {each.name: tree.checksum(each.name, each.size) for each in growing if not sparse_files.is_sparse(each)}
+        # rsync would send all holes of a sparse file that has another size by now.
+        sent = (
+            each
+            for each in entries
+            if not (sparse_files.is_sparse(each) and self._is_spoilt(each, tree.look(each.name)))
+        )
+        complaint = rsync.send(self._link, (each.name for each in sent))
+        _flush(entries)
+        after = [tree.look(each.name) for each in entries]
+        self._journal.drain()
+        spoilt, grown = [], {}
+        for entry, now in zip(entries, after, strict=True):
+            if self._is_spoilt(entry, now):
+                name = entry.name
+                if sums.get(name) and now and now.size > entry.size and tree.checksum(name, entry.size) == sums[name]:
+                    grown[name] = sums[name]
+                else:
+                    spoilt.append(name)
+                    self._deferred[name] = self._changes[name]
+        if len(spoilt) < len(entries):
+            self._standing.heard = time.monotonic()
+        self._tell(spoilt=spoilt, grown=grown, complaint=complaint)
+
+    def _is_spoilt(self, entry: Entry, now: Entry | None) -> bool:
+        if now is None or now.kind != entry.kind or self._has_moved(entry.name):
+            return True
+        if change := self._feed.pending.get(entry.name):
+            return change.spoils or self._feed.gap
+        return now.stamp != entry.stamp
+
+    def _has_moved(self, name: str) -> bool:
+        return any(each and each.moves_folder for each in map(self._feed.pending.get, self._scope.lineage(name)))
+
+    def _is_unfinished(self, name: str) -> bool:
+        """Return whether a missing file waits for the rest of a removal, or for its next change."""
+        now = time.monotonic()
+        unfinished = now - self._journal.last_removal < QUIET_S or name in self._feed.pending or self._has_moved(name)
+        return unfinished and now - self._changes[name].since < REMOVAL_S and not self._source.final
+
+
+def _flush(entries: Iterable[Entry]) -> None:
+    """Bring fresh files to this node's disk, before a spare takes them.
+
+    The application need not do that. A power cut could then leave the right size and times with older content, and
+    this node could serve that file again beside a spare with the whole one.
+    """
+    since_ns = (time.time() - WRITEBACK_S) * 1e9
+    with suppress(OSError):  # With a failing disk, the spare needs the files all the more.
+        file_writer.flush([each.name for each in entries if each.kind == tree.FILE and each.ctime_ns > since_ns])

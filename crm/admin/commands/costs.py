@@ -1,0 +1,174 @@
+"""Name what a command can cost and which problems an edit can have, and say what each client does about it.
+
+`TABLE` is the only place where clients differ in their care. docs/reference/costs.md shows it to users.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from enum import Enum, StrEnum
+from typing import Any, Final
+
+from agents.common.ipc.errors import ApiError, ErrorItem
+from crm.admin.verbs.problems import UNSAFE
+from crm.cib.report import Severity
+
+
+class Kind(StrEnum):
+    TWO_WRITERS = "two-writers"
+    """A safeguard ends that is in use now, so a service starts although it may still run elsewhere."""
+    DATA = "data"
+    """A standby is promoted although it lacks data."""
+    DATA_BY_CLEANUP = "data-by-cleanup"
+    """The same after a clean-up. Agents and timers clean up unattended, and cannot answer a refusal."""
+    LONG_WRITE = "long-write"
+    """A switchover ends a write that has been open for long, and its work is rolled back."""
+    QUORUM = "quorum"
+    """The nodes that stay have no quorum."""
+    STRANDED = "stranded"
+    """A node is taken away or a primary moves, and no node can run a service then."""
+    FENCING = "fencing"
+    """A node is taken away that alone can fence another one."""
+    NO_RESTART = "no-restart"
+    """A restart would only stop the resource."""
+    UNRECOVERED = "unrecovered"
+    """A failed service would not be recovered."""
+    UNPROTECTED = "unprotected"
+    """A protection ends that the next failure needs: recovery or fencing."""
+    NO_NODE = "no-node"
+    """The named resource stops, because no node can run it."""
+    UNWATCHED = "unwatched"
+    """A service that the cluster leaves alone loses its remote node."""
+    OTHERS = "others"
+    """Something that the command does not name stops, moves, restarts or is fenced."""
+    OTHERS_DOWN = "others-down"
+    """One of these other services stays down."""
+    LEFT_RUNNING = "left-running"
+    """Something runs on although the command should end it."""
+    PROVISIONAL = "provisional"
+    """The change itself may be lost, because this side has no quorum. The daemon says so afterwards, too."""
+    INVALID = "invalid"
+    """The configuration is not valid. The daemon refuses it from every client."""
+    EMPTIED = "emptied"
+    """All resources would be removed, which is usually the work of an empty file."""
+    MISTAKE = "mistake"
+    """An error about an agent: it is missing, or would refuse its parameters."""
+    DOUBT = "doubt"
+    """A setting is ignored, contradicts another one, or is probably not what its author means."""
+    RISK = "risk"
+    """A valid setting will cost data or availability, at once or at the first failure."""
+    NO_EFFECT = "no-effect"
+    """Another setting overrides a new value. The daemon says so afterwards, too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cost:
+    """Something that a command takes away. `text`: whole sentences for people."""
+
+    kind: Kind
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Problem(Cost):
+    """A cost that lies in the configuration itself. `element`: such as `primitive web`; "" if the message names it.
+
+    `line`: in the text that was read, 0 if unknown. `better`: a statement or a command that avoids a risk.
+    """
+
+    code: str
+    element: str
+    message: str
+    severity: Severity
+    line: int = 0
+    better: str = ""
+
+    @classmethod
+    def of(
+        cls, kind: Kind, code: str, element: str, message: str, severity: Severity = Severity.WARNING, **more: Any
+    ) -> Problem:
+        return cls(kind, f"{element}: {message}" if element else message, code, element, message, severity, **more)
+
+
+class Stance(StrEnum):
+    SILENT = "-"
+    WARNS = "warns"
+    ASKS = "asks"
+    REFUSES = "refuses"
+
+
+class Client(Enum):
+    """A column of `TABLE`. `--force` accepts all but `NOT_FORCED`, and the network API without `careful` all."""
+
+    SHELL = 0
+    SHELL_IN_SCRIPT = 1
+    TOOL = 2
+    TOOL_IN_SCRIPT = 3
+    CONSOLE = 4
+    CAREFUL_API = 5
+
+    def kinds(self, *stances: Stance) -> frozenset[Kind]:
+        """Return the kinds of costs that this client treats in one of these ways."""
+        return frozenset(kind for kind, row in TABLE.items() if row[self.value] in stances)
+
+    @property
+    def tolerated(self) -> frozenset[Kind]:
+        """Kinds of costs that need nobody's consent."""
+        return self.kinds(Stance.SILENT, Stance.WARNS)
+
+
+_, _W, _A, _R = Stance.SILENT, Stance.WARNS, Stance.ASKS, Stance.REFUSES
+# fmt: off
+TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
+    #                     shell script tool script console API
+    Kind.TWO_WRITERS:     (_A,   _R,   _R,   _R,   _R,    _R),
+    Kind.DATA:            (_A,   _R,   _A,   _R,   _A,    _R),
+    Kind.DATA_BY_CLEANUP: (_A,   _W,   _A,   _,    _A,    _R),
+    Kind.LONG_WRITE:      (_A,   _R,   _A,   _,    _A,    _R),
+    Kind.QUORUM:          (_A,   _R,   _A,   _,    _W,    _R),
+    Kind.STRANDED:        (_A,   _R,   _A,   _,    _W,    _R),
+    Kind.FENCING:         (_A,   _R,   _A,   _,    _W,    _R),
+    Kind.NO_RESTART:      (_A,   _R,   _R,   _R,   _R,    _R),
+    Kind.UNRECOVERED:     (_A,   _R,   _,    _,    _W,    _R),
+    Kind.UNPROTECTED:     (_A,   _W,   _,    _,    _W,    _W),
+    Kind.NO_NODE:         (_A,   _W,   _A,   _,    _W,    _W),
+    Kind.UNWATCHED:       (_A,   _W,   _A,   _,    _W,    _W),
+    Kind.OTHERS:          (_A,   _,    _,    _,    _W,    _R),
+    Kind.OTHERS_DOWN:     (_A,   _W,   _A,   _,    _W,    _),
+    Kind.LEFT_RUNNING:    (_W,   _W,   _,    _,    _W,    _W),
+    Kind.PROVISIONAL:     (_,    _,    _,    _,    _W,    _),
+    Kind.INVALID:         (_R,   _R,   _,    _,    _R,    _),
+    Kind.EMPTIED:         (_R,   _R,   _,    _,    _R,    _W),
+    Kind.MISTAKE:         (_R,   _R,   _W,   _,    _R,    _W),
+    Kind.DOUBT:           (_W,   _W,   _W,   _,    _W,    _W),
+    Kind.RISK:            (_W,   _W,   _W,   _,    _W,    _W),
+    Kind.NO_EFFECT:       (_,    _,    _,    _,    _W,    _),
+}
+# fmt: on
+EVERYTHING: Final = frozenset(Kind)
+PROBLEMS: Final = frozenset((Kind.INVALID, Kind.EMPTIED, Kind.MISTAKE, Kind.DOUBT, Kind.RISK, Kind.NO_EFFECT))
+"""The kinds of a `Problem`. They do not depend on what runs where."""
+NOT_FORCED: Final = frozenset((Kind.INVALID, Kind.EMPTIED))
+"""The kinds that `--force` does not overrule."""
+
+
+def sentences(costs: Iterable[Cost]) -> str:
+    return " ".join(f"{each.text.rstrip('.')}." if isinstance(each, Problem) else each.text for each in costs)
+
+
+def as_items(costs: Iterable[Cost]) -> list[ErrorItem]:
+    return [
+        ErrorItem("warning", each.code, each.element, each.message)
+        if isinstance(each, Problem)
+        else ErrorItem("warning", UNSAFE, "", each.text)
+        for each in costs
+    ]
+
+
+class Refused(ApiError):
+    """Raised when a command has costs that were not accepted."""
+
+    def __init__(self, costs: tuple[Cost, ...]) -> None:
+        super().__init__(UNSAFE, f"nothing was changed. {sentences(costs)}", as_items(costs))
+        self.costs = costs

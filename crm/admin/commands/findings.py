@@ -1,0 +1,60 @@
+"""Define the commands that accept a finding of health, and take that back."""
+
+from __future__ import annotations
+
+import re
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.command import Author, Command
+from crm.admin.commands.forms import Form
+from crm.admin.verbs.constraints import moves
+from crm.admin.verbs.target import edit
+from crm.cib.records import acceptances
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.admin.verbs.target import Target
+
+
+@dataclass(frozen=True)
+class Accept(Command[str]):
+    """Turns the finding with this id into a notice. The result is the end, or "" without a `lifetime`."""
+
+    forms: ClassVar = (
+        Form("cluster accept FINDING", "Accept this finding", caution="The fault stays, and no alert tells of it."),
+        Form("cluster accept FINDING --for LIFETIME", "Accept this finding for {lifetime}"),
+    )
+
+    finding: str
+    lifetime: str = ""
+
+    def run(self, target: Target, author: Author) -> str:
+        if not re.fullmatch(r"[a-z-]+-[0-9a-f]+", self.finding):
+            raise ApiError(errors.BAD_REQUEST, f"{self.finding!r} is no finding; expected an id of crm cluster accept")
+        now_s = int(time.time())
+        until = moves.end_of(self.lifetime, now_s) if self.lifetime else ""
+
+        def accept(cib: _Element) -> None:
+            acceptances.put(cib, self.finding, until or acceptances.FOREVER, now_s)
+            if self.finding not in acceptances.read(cib, now_s):
+                raise ApiError(errors.BAD_REQUEST, f"{self.lifetime!r} is over; expected a time such as 2h or 7d")
+
+        edit(target, accept, author.program)
+        return until
+
+
+@dataclass(frozen=True)
+class Unaccept(Command[None]):
+    """Lets an accepted finding count again."""
+
+    forms: ClassVar = (Form("cluster unaccept FINDING", "Let this finding count again"),)
+
+    finding: str
+
+    def run(self, target: Target, author: Author) -> None:
+        edit(target, lambda cib: acceptances.remove(cib, self.finding, int(time.time())), author.program)

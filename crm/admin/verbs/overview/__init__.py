@@ -1,0 +1,81 @@
+"""Show the state of the whole cluster as text, XML or HTML, in the formats of `crm_mon` that many programs parse.
+
+`text.report` and `xmlform.document` format a state that has been read already. `lines` and `xml_document` read it from
+a target.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.overview.text import View
+    from crm.admin.verbs.target import Target
+
+
+def view(
+    *,
+    inactive: bool = True,
+    by_node: bool = False,
+    operations: bool = False,
+    timing: bool = False,
+    failcounts: bool = False,
+    attributes: bool = False,
+    tickets: bool = False,
+    bans: bool = False,
+    in_detail: bool = False,
+    brief: bool = False,
+) -> View:
+    """Return a view with additional sections. Each option has the meaning of the `crm_mon` switch with that name.
+
+    The summary, the nodes, the resources and the failures are always shown.
+    """
+    from importlib.metadata import version
+
+    from crm.admin.verbs.overview.text import DEFAULT, View
+    from crm.policy.render.status import Detail
+
+    more = {
+        "operations": operations or timing,
+        "failcounts": failcounts,
+        "attributes": attributes,
+        "tickets": tickets,
+        "bans": bans,
+    }
+    return View(
+        sections=DEFAULT | {name for name, wanted in more.items() if wanted},
+        detail=Detail(inactive=inactive, instances=in_detail, brief=brief),
+        by_node=by_node,
+        timing=timing,
+        software=("vigil", version("vigil")),
+    )
+
+
+def lines(target: Target, shown: View | None = None) -> list[str]:
+    """Return the lines of `crm_mon -1 -r`, or those that `view` selects."""
+    from crm.admin.verbs.overview.text import report
+    from crm.admin.verbs.resources import state_of
+
+    return report(state_of(target), shown or view(), fencing_history(target))
+
+
+def xml_document(target: Target, request: str) -> str:
+    """Return the XML of `crm_mon --output-as=xml`. `request` is the command that the user typed."""
+    from crm.admin.verbs.overview.xmlform import document
+    from crm.admin.verbs.resources import state_of
+
+    return document(state_of(target), request)
+
+
+def fencing_history(target: Target) -> list[dict[str, Any]]:
+    """Return the fencing history, the newest first. Empty for a file."""
+    from agents.common.ipc import errors
+    from agents.common.ipc.errors import ApiError
+
+    try:
+        found: list[dict[str, Any]] = target.call("status")["fencing"]["history"]
+    except ApiError as error:
+        if error.code != errors.UNAVAILABLE:
+            raise
+        return []
+    return found

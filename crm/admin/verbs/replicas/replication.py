@@ -1,0 +1,86 @@
+"""Say how far the standbys of replicated data are behind.
+
+`crm.policy.replicas` judges the copies from the CIB. A running cluster also has the last measurements of
+`ocf:vigil:Replication` and of DRBD: the amount that a standby lacks, the age of this number, or why there is none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from agents.common.formats import replication_lag
+from crm.policy.model import ClusterState
+from crm.policy.replicas import copies
+from crm.policy.replicas.records import DRBD, MAX_DELAY_S, MEASURED, Progress
+
+__all__ = ["MAX_DELAY_S", "MEASURED", "Progress", "Standby", "read", "size_text"]
+
+_UNITS: Final = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
+
+
+@dataclass(frozen=True, slots=True)
+class Standby:
+    """Standby of a replicated service. `text` continues a sentence that begins with its name."""
+
+    resource: str
+    """Id of the clone."""
+    instance: str
+    """Id of the primitive in the clone."""
+    node: str
+    primary: str
+    progress: Progress
+    text: str
+    lag_bytes: int | None = field(default=None, compare=False)
+    """Changes of the primary that the standby had not received at the last measurement."""
+    age_s: int | None = field(default=None, compare=False)
+    """Age of that measurement."""
+    lag_s: int | None = field(default=None, compare=False)
+    """At that measurement, the standby had all changes that were older than this."""
+
+    @property
+    def endangers(self) -> bool:
+        """True if data could be lost when this standby replaces the running primary."""
+        return bool(self.primary) and not self.progress.is_safe
+
+    @property
+    def in_full(self) -> str:
+        """The text with the numbers of the last measurement."""
+        if self.lag_s is not None:
+            return f"{self.text} (lag: up to {self.lag_s} s)"
+        if self.lag_bytes is None:
+            return self.text
+        return f"{self.text} (lacked {size_text(self.lag_bytes)} {self.age_s} s ago)"
+
+
+def read(state: ClusterState, about: Mapping[str, Any] | None = None) -> list[Standby]:
+    """Return the standbys of all promotable clones whose agents are known or record the delay.
+
+    `about`: the answer of the API's `crm.health.status`, if a cluster runs.
+    """
+    records = (about or {}).get("measurements", {})
+    found = []
+    for data in copies.read(state):
+        primary = ", ".join(node.name for node in data.primaries)
+        for node in data.standbys:
+            reading = data.on(node)
+            if primary or reading.progress is not Progress.UNKNOWN:
+                standby = Standby(data.clone.id, data.name, node.name, primary, reading.progress, reading.text)
+                by_node = records.get(data.name, {})
+                # While DRBD is disconnected, only the primary can count what its peer lacks.
+                other = by_node.get(primary, "") if data.agent == DRBD and standby.endangers else ""
+                found.append(_measured(standby, by_node.get(node.name, other), state.now))
+    return found
+
+
+def _measured(standby: Standby, record: str, now_s: int) -> Standby:
+    last = replication_lag.parse(record)
+    if last is None:
+        return standby
+    text = f"{standby.text} ({last.problem.rstrip('.')})" if last.problem else standby.text
+    return replace(standby, text=text, lag_bytes=last.lag_bytes, lag_s=last.lag_s, age_s=max(0, now_s - last.at_s))
+
+
+def size_text(count: int) -> str:
+    return next((f"{count / size:.1f} {unit}" for unit, size in _UNITS if count >= size), f"{count} bytes")

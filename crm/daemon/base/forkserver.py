@@ -1,0 +1,93 @@
+"""Starts the node's warm process (`crm.shell.forkserver`) when the first command asks for it.
+
+Theory of operation. This daemon listens on RUN_DIR/warm.sock until a client connects, and passes the socket to a
+process that answers from then on. That process ends after an hour without commands, or when its files have changed (an
+upgrade); then this daemon listens again. An idle node has no such process. Commands work without it, only slower: after
+several quick ends this daemon stops listening.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import socket
+import sys
+from pathlib import Path
+from typing import Final
+
+from agents.common.ipc.socket_names import FORKSERVER_SOCKET
+from agents.common.process import cpu_weight
+
+QUICK_S: Final = 2.0
+"""Time in seconds; a process that ends sooner has failed."""
+FAILURES: Final = 5
+"""Number of consecutive quick ends after which there is no further attempt."""
+BACKLOG: Final = 64
+
+_log = logging.getLogger("vigil.warm")
+
+
+async def serve(run_dir: Path) -> None:
+    """Start a process for commands whenever a client connects."""
+    path = run_dir / FORKSERVER_SOCKET
+    try:
+        listener = _listen(path)
+    except OSError as error:
+        _log.warning("commands start slowly, since %s cannot be made: %s", path, error)
+        return
+    loop = asyncio.get_running_loop()
+    failures = 0
+    with listener:
+        while failures < FAILURES:
+            await _readable(listener.fileno())
+            began = loop.time()
+            await _run(listener)
+            failures = failures + 1 if loop.time() - began < QUICK_S else 0
+    path.unlink(missing_ok=True)
+    _log.warning("commands start slowly: the process that starts them has ended %d times at once", FAILURES)
+
+
+def _listen(path: Path) -> socket.socket:
+    """Return a socket to which only the user of this daemon may connect."""
+    path.unlink(missing_ok=True)
+    listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    before = os.umask(0o177)
+    try:
+        listener.bind(str(path))
+    finally:
+        os.umask(before)
+    listener.listen(BACKLOG)
+    return listener
+
+
+async def _run(listener: socket.socket) -> None:
+    """Start the process, and return when it has ended."""
+    alive, theirs = os.pipe()  # the process holds the other end, so its end can be noticed without a timer
+    try:
+        command = (sys.executable, "-m", "crm.shell.forkserver.process", str(listener.fileno()), str(theirs))
+        process = await asyncio.create_subprocess_exec(*command, pass_fds=(listener.fileno(), theirs))
+        cpu_weight.pass_on(process.pid)  # An agent may be waiting. Each command gets the weight of its caller.
+    except BaseException:
+        os.close(alive)
+        raise
+    finally:
+        os.close(theirs)
+    try:
+        await _readable(alive)
+    finally:
+        os.close(alive)
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+
+
+async def _readable(descriptor: int) -> None:
+    loop = asyncio.get_running_loop()
+    ready = asyncio.Event()
+    loop.add_reader(descriptor, ready.set)
+    try:
+        await ready.wait()
+    finally:
+        loop.remove_reader(descriptor)

@@ -1,0 +1,25 @@
+"""Runs long work beside the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
+
+from agents.common.process import cpu_weight
+
+_Result = TypeVar("_Result")
+
+
+async def in_own_thread(work: Callable[[], _Result]) -> _Result:
+    """Call a function in a new thread, and return its result. It must not change trees of the event loop.
+
+    All trees that lxml parses in one thread share a table of names, which has no lock. A thread of a pool would use its
+    table again, while the event loop changes the tree that it has got earlier.
+    """
+    thread = ThreadPoolExecutor(1, "xml", cpu_weight.pass_on)
+    try:
+        return await asyncio.get_running_loop().run_in_executor(thread, work)
+    finally:
+        thread.shutdown(wait=False)

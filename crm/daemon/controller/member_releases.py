@@ -1,0 +1,111 @@
+"""Knows the release of each node and of each keeper, for the gate of mixed versions (`crm.admin.verbs.version_gate`).
+
+Theory of operation. Releases can have the same feature set, so the join does not tell them. Each member is asked once
+in a view, since its upgrade makes a new one. The answers are kept on disk, because a node that is off returns with the
+release that it had.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, Protocol
+
+from agents.common.ipc.errors import ApiError
+from agents.common.version import VERSION
+from crm.config import releases
+from crm.daemon.base.saved_state import SavedValues
+
+if TYPE_CHECKING:
+    from crm.core.controller.core import Controller
+    from crm.daemon.base.peers import Peers
+    from crm.daemon.base.settings import DaemonSettings
+    from messaging.types import View
+
+FILE: Final = "releases.json"
+ANSWER_S: Final = 1.0
+PAUSE_S: Final = 0.5
+"""Least time between two rounds of questions."""
+_RENEWS: Final = "0.4.0"
+"""The first release whose keepers tell their own, and that has the command to replace them."""
+
+
+class ReleasesHost(Protocol):
+    """What this part needs of its node."""
+
+    settings: DaemonSettings
+    controller: Controller
+    peers: Peers
+    changed: asyncio.Condition
+
+    def name_of(self, node_id: int, /) -> str: ...
+
+
+class MemberReleases:
+    """`last`: the last known release of each node."""
+
+    def __init__(self, node: ReleasesHost) -> None:
+        self.last: dict[str, str] = {}
+        self._node = node
+        self._view: View | None = None
+        self._told = {node.settings.node_id: VERSION}
+
+    async def present(self) -> dict[str, str]:
+        """Return the release of each member that answers."""
+        node, unasked = self._node, self._unasked()
+        told = self._told
+
+        async def ask(member: int) -> None:
+            with suppress(ApiError, TimeoutError):
+                async with asyncio.timeout(ANSWER_S):
+                    told[member] = (await node.peers.call(member, "describe", {})).get("release", releases.UNTOLD)
+
+        await asyncio.gather(*map(ask, unasked))
+        found = {node.name_of(member): release for member, release in sorted(told.items())}
+        self.last |= found
+        return found
+
+    async def remember(self) -> None:
+        """Ask each new member, also if no client wants to know, and keep the answers on disk."""
+        file = SavedValues(self._node.settings.state_dir / FILE)
+        saved = {name: each for name, each in (await asyncio.to_thread(file.load)).items() if isinstance(each, str)}
+        self.last = saved | self.last
+
+        def has_work() -> bool:
+            return bool(self._unasked()) or self.last != saved
+
+        while True:
+            async with self._node.changed:
+                await self._node.changed.wait_for(has_work)
+            await self.present()
+            if self.last != saved:
+                saved = dict(self.last)
+                await asyncio.to_thread(file.save, saved)
+            await asyncio.sleep(PAUSE_S)
+
+    def older_keepers(self) -> dict[str, dict[str, str]]:
+        """Return the releases of the keepers that have outlived an upgrade of their node, by resource and node."""
+        found: dict[str, dict[str, str]] = {}
+        for member, release in sorted(self._told.items()):
+            for resource, its in keepers(self._node.controller.attributes.unwritten(str(member))):
+                if releases.is_older(its, release) and not releases.is_older(release, _RENEWS):
+                    found.setdefault(resource, {})[self._node.name_of(member)] = its
+        return found
+
+    def _unasked(self) -> list[int]:
+        controller = self._node.controller
+        if self._view is not controller.view:
+            self._view, self._told = controller.view, {self._node.settings.node_id: VERSION}
+        return sorted(self._view.group - self._told.keys()) if self._view is not None and controller.synced else []
+
+
+def keepers(attributes: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
+    """Yield the resource and the release of each running keeper, from the private attributes of its node."""
+    for name, value in attributes.items():
+        resource = name.removesuffix("-report")
+        with suppress(ValueError, KeyError, TypeError):  # Anybody can set an attribute.
+            if resource != name and (report := json.loads(value or ""))["running"]:
+                # Earlier keepers tell no release. Those of 0.3.0 were the first to tell a ballot.
+                yield resource, str(report.get("release") or ("0.3.0" if "ballot" in report else "0.2.0"))

@@ -1,0 +1,171 @@
+"""Lets all members know the faults that only one of them can see: its links, watchdog, tie-breaker, disk and daemons.
+
+Theory of operation. A member looks at itself for each status, and every `LOOK_S`. It exchanges its
+facts with the members that lack them, so a calm cluster sends nothing. It also asks those that have reported a fault,
+so that a repair shows everywhere at once. The facts of a member are forgotten when it leaves.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.cib.replication.wire import Unsaved
+from crm.daemon.base import clock
+from crm.daemon.controller import lock_manager
+from messaging.links.silent_links import flapping_links, narrow_links, silent_links
+from messaging.quorum.risk import Risk
+
+if TYPE_CHECKING:
+    from crm.daemon.node.assembly import Node
+    from messaging.types import View
+
+LOOK_S: Final = 10.0
+ANSWER_S: Final = 1.0
+GOES_ON: Final = (
+    "Changes take effect, but are not safe until you repair that disk "
+    "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
+)
+WAITS: Final = (
+    "Changes take effect, but are not safe until that disk answers again "
+    "(on that node, dmesg shows the cause). A stop of the node would wait for the disk; crm node fence takes it out"
+)
+STAYS_OUT: Final = "This node joins the cluster as soon as you have repaired that disk"
+_EXCHANGE: Final = "health.facts"
+
+Facts = dict[str, Any]
+"""JSON values for `crm.health.status.members`. A member without a fault has none."""
+
+
+class MemberFacts:
+    """One member's part. `last_quorum`: which nodes had quorum last, as of the last look."""
+
+    def __init__(self, node: Node) -> None:
+        self.last_quorum: object = None
+        self.kept_aside: list[list[str]] = []
+        self._node = node
+        self._view: View | None = None
+        self._own: Facts = {}
+        self._heard: dict[int, Facts | None] = {}
+        """None for a member before 0.5.0."""
+        self._sent: dict[int, Facts] = {}
+        self._reading: asyncio.Task[None] | None = None
+        node.peers.handler(_EXCHANGE, self._on_exchange)
+
+    async def of_all(self) -> dict[str, Facts]:
+        """Return the facts of each member that tells them."""
+        await self._look()
+        due = (each for each in self._others() if self._heard.get(each, True) or self._sent.get(each) != self._own)
+        await asyncio.gather(*map(self._exchange, due))
+        heard = {self._node.name_of(each): self._heard.get(each) for each in self._others()}
+        return {name: each for name, each in heard.items() if each is not None} | {
+            self._node.settings.node_name: self._own
+        }
+
+    def unheard(self) -> list[str]:
+        """Return the members that have not answered in this view."""
+        return [self._node.name_of(each) for each in self._others() if each not in self._heard]
+
+    async def watch(self) -> None:
+        """Keep looking, also if no client asks this member."""
+        while True:
+            await asyncio.sleep(LOOK_S)
+            await self.of_all()
+
+    async def _read_disk(self) -> None:
+        with suppress(OSError):  # The disk has a finding of its own.
+            found = await asyncio.to_thread(self._node.cib.store.kept_aside)
+            self.kept_aside = [[str(path), why] for path, why in found]
+
+    def _others(self) -> list[int]:
+        view, me = self._node.controller.view, self._node.settings.node_id
+        if view is not self._view:
+            self._view, self._heard, self._sent = view, {}, {}
+        return sorted(view.group - {me}) if view is not None and me in view.group else []
+
+    async def _exchange(self, member: int) -> None:
+        own, heard, sent = self._own, self._heard, self._sent
+        try:
+            async with asyncio.timeout(ANSWER_S):
+                told = {"member": self._node.settings.node_id, "facts": own}
+                heard[member], sent[member] = await self._node.peers.call(member, _EXCHANGE, told), own
+        except (ApiError, TimeoutError) as error:
+            sent.pop(member, None)
+            if isinstance(error, ApiError) and error.code == errors.UNKNOWN_METHOD:
+                heard[member], sent[member] = None, own
+
+    async def _on_exchange(self, params: dict[str, Any]) -> Facts:
+        member = params["member"]
+        if member in self._others():
+            self._heard[member] = params["facts"]
+        await self._look()
+        if self._sent.get(member) != self._own:  # This answer may come too late.
+            self._sent.pop(member, None)
+        return self._own
+
+    # --- this member -------------------------------------------------------------------------------------------------
+
+    async def _look(self) -> None:
+        node = self._node
+        if self._reading is None or self._reading.done():  # A disk that hangs holds up one thread, and no answer.
+            self._reading = asyncio.create_task(self._read_disk())
+            await asyncio.wait([self._reading], timeout=ANSWER_S / 2)
+        complaints = node.cib.replica.complaints.items()
+        risks = [
+            Risk(f"{each.reason}. {self._advice(each)}", "unsaved", [node.name_of(who)]) for who, each in complaints
+        ]
+        links: dict[str, Any] = {}
+        unanswered = []
+        try:
+            risks += await self._risks()
+            links = await node.group.ask_messaging("links")
+        except (ApiError, TimeoutError) as error:
+            # Messaging on corosync refuses questions that it has no answer to.
+            if not (isinstance(error, ApiError) and error.code == errors.REFUSED):
+                unanswered.append("messaging")
+        awaited = await lock_manager.awaited_nodes() if node.settings.corosync else []
+        facts = {
+            "risks": [each.to_json() for each in risks],
+            "links": [each.to_json() for each in silent_links(links)],
+            "flapping_links": [each.to_json() for each in flapping_links(links)],
+            "narrow_links": [each.to_json() for each in narrow_links(links)],
+            "unanswered": [*unanswered, "DLM"] if awaited is None else unanswered,
+            "dlm_awaits": [node.name_of(each) for each in awaited or ()],
+            "crashing": sorted(map(node.name_of, node.controller.crashing(clock.now_ms()))),
+            "refused": {node.name_of(each): text for each, text in node.controller.refused().items()},
+            "reports": [
+                [each.severity, each.code, each.element, f"{each.element}: {each.message}"] for each in node.cib.reports
+            ],
+            "kept_aside": self.kept_aside,
+            "stopped": ["policy worker"] if node.policy.pid is None else [],
+        }
+        self._own = {name: value for name, value in facts.items() if value}
+
+    def _advice(self, unsaved: Unsaved) -> str:
+        """Return what the operator can do about a disk that does not save the configuration."""
+        if unsaved.hangs:
+            return WAITS
+        return STAYS_OUT if self._node.stays_out else GOES_ON
+
+    async def _risks(self) -> list[Risk]:
+        """Return why the next fault could cost the cluster its quorum, or its fencing by watchdogs."""
+        node = self._node
+        answer, watchdog = await node.group.ask_messaging("risks"), await node.group.ask_messaging("watchdog")
+        self.last_quorum = answer.get("last_quorum")
+        writable = node.cib.writable.is_set()  # If not, the complaint says more about this node's disk.
+        found = [each for each in _risks_in(answer) if writable or each != answer.get("read_only_risk")]
+        if hungry := (watchdog.get("own") or {}).get("not_fed", ""):
+            found.append(Risk(f"the watchdog of this node is not fed: {hungry}", "watchdog-unfed"))
+        if problem := node.fencing.watchdogs.problem(watchdog):
+            found.append(Risk(f"lost nodes may not be fenced by their watchdogs: {problem}", "watchdog-fencing"))
+        return found
+
+
+def _risks_in(answer: Mapping[str, Any]) -> list[Risk]:
+    """Return the risks in an answer of messaging. One that has outlived an upgrade sends only sentences."""
+    values = [Risk(**each) for each in answer.get("values", ())]
+    return values or [Risk(text, str(number)) for number, text in enumerate(answer["risks"])]

@@ -1,0 +1,278 @@
+"""Keeps the availability record on this node, and completes it from the other members. The node never waits for it.
+
+Theory of operation. One task looks at the services after each event. One saves what it has seen. One fetches the days
+in which another member's record differs: when members have joined, after changes, and every hour. A report does that
+too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.api.server import Call
+from crm.core.controller.status import Update
+from crm.daemon.base import clock
+from crm.daemon.node.assembly import Node
+from crm.daemon.observers.availability_files import AvailabilityFiles
+from crm.health.availability import record
+from crm.health.availability.from_events import Kind, Why
+from crm.health.availability.last_served import LastServed
+from crm.health.availability.observer import AvailabilityObserver, Situation
+from crm.health.availability.record import Evidence, Piece
+from crm.health.availability.recorder import Listener, PieceRecorder
+
+T = TypeVar("T")
+
+TICK_S: Final = 2.0
+JOINING_S: Final = 0.1
+"""Time between two looks while the members synchronise. No event tells the end of that."""
+SAVE_MS: Final = 300_000
+"""Time between two writes without a change. After a power cut of all nodes, up to so much earlier time is unknown."""
+RULES_MS: Final = 10_000
+"""Time between two looks at the rules about the time, which may begin or end a maintenance."""
+SAVE_MS_PER_SERVICE: Final = 20
+"""Large clusters write less often."""
+FETCH_PAUSE_MS: Final = 30_000
+FETCH_MS: Final = 3_600_000
+LIMIT_S: Final = 10.0
+"""Time for another member, or for the disk."""
+STEPS: Final = 100
+"""Number of instances or services that are looked at in one round of the event loop."""
+MAX_SERVED: Final = 500
+"""With more primitives, the status does not say where each has served."""
+_METHOD: Final = "availability.record"
+_STOPPED: Final = Why(Kind.CHANGE, "the whole cluster was shut down")
+
+_log = logging.getLogger("vigil.availability")
+
+
+class Recorder:
+    """The availability record of one node. Create and start it before the node runs."""
+
+    def __init__(self, node: Node, seen: Listener | None = None) -> None:
+        self._node = node
+        self._files = AvailabilityFiles(node.settings.state_dir / record.FOLDER)
+        self._witness = PieceRecorder(clock.epoch_ms(), seen)
+        self._lookout = AvailabilityObserver(
+            node.settings.node_name, node.settings.deadtime_ms, self._witness, self._situation
+        )
+        self._disk = asyncio.Lock()
+        self._stirred = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+        self._stopped: list[Piece] = []
+        """The services that were down when the whole cluster was stopped."""
+        self._unfetched = False
+        self._refused = False
+        self._served, self._is_summed_up = LastServed(), False
+        node.served = self.served
+        node.api.method(_METHOD, self.answer)
+        node.peers.handler(_METHOD, self._answer_peer)
+
+    def start(self) -> None:
+        self._node.journal.listeners.append(self._on_record)
+        self._node.cib.listeners.append(self._on_status)
+        self._tasks = [asyncio.create_task(self._guarded(work)) for work in (self._watch, self._keep, self._complete)]
+
+    async def close(self) -> None:
+        """Save the rest. The last member also notes which services it leaves stopped."""
+        self._end_tasks()
+        with suppress(OSError, TimeoutError):
+            async with asyncio.timeout(LIMIT_S):
+                await asyncio.gather(*self._tasks, return_exceptions=True)
+                await self._save()
+                if self._stopped:
+                    await self._on_disk(partial(self._files.keep_stopped, self._stopped))
+
+    def places(self, service: str, *, watched: bool = False) -> set[str]:
+        """See `Sight.places`."""
+        return self._lookout.places(service, watched=watched)
+
+    def served(self) -> dict[str, Any] | None:
+        """Return when each primitive has last served on each node; None until the stored record is read."""
+        primitives = self._node.cib.document.iterfind("configuration/resources//primitive")
+        names = {*(each.get("id", "") for each in islice(primitives, MAX_SERVED + 1)), *self._lookout.recorded}
+        if not self._is_summed_up or len(names) > MAX_SERVED or self._tasks[0].done():
+            return None
+        self._collect()
+        return self._served.to_json(sorted(names))
+
+    def note_silence(self, services: Sequence[str], since_ms: int, text: str) -> None:
+        """Record that running services have served no client until now. That outranks what their own node has seen."""
+        if since_ms < (now_ms := clock.epoch_ms()):
+            why = Why(Kind.FAILURE, text)
+            self._witness.add(Piece(each, since_ms, now_ms, Evidence.SEEN_DOWN, why) for each in services)
+            self._lookout.news = True
+
+    def _end_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+
+    async def _guarded(self, work: Callable[[], Awaitable[None]]) -> None:
+        try:
+            await work()
+        except Exception:  # A fault of the record must not cost the node. The time from here on is unknown.
+            _log.exception("internal error: this node records no availability until its crm restarts")
+            self._stopped = []
+            self._end_tasks()
+
+    # --- looking -----------------------------------------------------------------------------------------------------
+
+    def _situation(self) -> Situation:
+        node, view = self._node, self._node.controller.view
+        if view is None or node.settings.node_id not in view.group:
+            group, quorate = frozenset[str](), False
+        else:
+            group, quorate = frozenset(each.name for each in view.members if each.node_id in view.group), view.quorate
+        synced = bool(group) and node.controller.synced
+        return Situation(node.cib.document, node.cib.history, node.cib.inventory.remote_nodes, group, quorate, synced)
+
+    def _on_record(self, event: Mapping[str, Any]) -> None:
+        self._lookout.on_record(event)
+        self._stirred.set()
+
+    def _on_status(self, updates: Sequence[Update]) -> None:
+        self._lookout.on_status(updates)
+        self._stirred.set()
+
+    async def _watch(self) -> None:
+        with suppress(OSError):  # The first write reports it.
+            self._lookout.recorded, self._stopped = await self._on_disk(self._files.open)
+        while True:
+            self._stirred.clear()
+            for step, _ in enumerate(self._lookout.look(clock.epoch_ms), start=1):
+                if step % STEPS == 0:
+                    await asyncio.sleep(0)
+            now_ms = clock.epoch_ms()
+            if self._lookout.has_joined and self._stopped:
+                self._witness.add(each._replace(end_ms=now_ms) for each in self._stopped)
+                self._stopped = []
+            if self._node.group.leaving.is_set():
+                break
+            joining = self._node.controller.view is not None and not self._node.controller.synced
+            timer = asyncio.get_running_loop().call_later(JOINING_S if joining else TICK_S, self._stirred.set)
+            await self._stirred.wait()
+            timer.cancel()
+        if self._lookout.is_last():
+            self._stopped = [
+                Piece(each, now_ms, now_ms + 1, Evidence.LEFT_DOWN, _STOPPED) for each in self._witness.down()
+            ]
+
+    # --- saving ------------------------------------------------------------------------------------------------------
+
+    async def _on_disk(self, work: Callable[[], T]) -> T:
+        """Do work in a thread, after all earlier work. It is completed even if the caller stops waiting."""
+
+        def ended(task: asyncio.Future[T]) -> None:
+            self._disk.release()
+            if not task.cancelled():
+                task.exception()
+
+        await self._disk.acquire()
+        task = asyncio.get_running_loop().run_in_executor(None, work)
+        task.add_done_callback(ended)
+        return await asyncio.shield(task)
+
+    def _collect(self) -> None:
+        pieces = self._witness.take()
+        self._served.add(pieces)
+        self._files.offer(pieces)
+
+    async def _save(self) -> None:
+        self._collect()
+        try:
+            await self._on_disk(self._files.save)
+        except OSError as error:
+            if not self._refused:
+                _log.warning("the availability record in %s cannot be written: %s", self._files.folder, error)
+            self._refused = True
+        else:
+            self._refused = False
+
+    async def _keep(self) -> None:
+        saved_ms = ruled_ms = clock.now_ms()
+        while True:
+            await asyncio.sleep(TICK_S)
+            least_ms = SAVE_MS_PER_SERVICE * len(self._lookout.recorded)
+            if clock.now_ms() - ruled_ms >= max(least_ms, RULES_MS):
+                ruled_ms = clock.now_ms()
+                self._lookout.on_time()
+            if clock.now_ms() - saved_ms >= max(least_ms, 0 if self._lookout.news else SAVE_MS):
+                self._unfetched |= self._lookout.news
+                self._lookout.news, saved_ms = False, clock.now_ms()
+                await self._save()
+
+    # --- other members, and clients ----------------------------------------------------------------------------------
+
+    async def _complete(self) -> None:
+        with suppress(OSError):  # The first write reports it.
+            self._served.merge(await self._on_disk(self._files.summary))
+            self._is_summed_up = True
+        fetched_ms, fetched_in = clock.now_ms(), None
+        while True:
+            await asyncio.sleep(TICK_S)
+            controller = self._node.controller
+            due = clock.now_ms() - fetched_ms >= (FETCH_PAUSE_MS if self._unfetched else FETCH_MS)
+            if controller.synced and (due or controller.view is not fetched_in):
+                fetched_ms, fetched_in, self._unfetched = clock.now_ms(), controller.view, False
+                if await self._fetch_all():
+                    self._unfetched = True
+
+    async def _fetch_all(self) -> set[int]:
+        """Merge the records of the other members into this one. Return the members for which that has failed."""
+        view = self._node.controller.view
+        others = sorted(view.group - {self._node.settings.node_id}) if view else []
+        try:
+            await self._on_disk(self._files.archive)
+            known = await self._on_disk(self._files.checksums)
+        except OSError:
+            return set(others)
+        fetched = await asyncio.gather(*(self._fetch(member, known) for member in others))
+        return {member for member, done in zip(others, fetched, strict=True) if not done}
+
+    async def _fetch(self, member: int, known: Mapping[str, int]) -> bool:
+        after = ""
+        try:
+            while True:
+                async with asyncio.timeout(LIMIT_S):
+                    page = await self._node.peers.call(member, _METHOD, {"after": after, "known": known})
+                self._served.merge(await self._on_disk(partial(self._files.take, page["texts"])))
+                if not (after := page["next"]):
+                    return True
+        except ApiError as error:
+            return error.code == errors.UNKNOWN_METHOD  # An earlier version has no record.
+        except OSError:  # also a timeout
+            return False
+
+    async def _answer_peer(self, params: dict[str, Any]) -> dict[str, Any]:
+        return await self._page(params["after"], params["known"])
+
+    async def answer(self, call: Call) -> dict[str, Any]:
+        """Return a page of the record. `missing`: the nodes whose own records could not be merged into it just now."""
+        call.only("after")
+        after, settings = call.text("after") or "", self._node.settings
+        failed = set() if after else await self._fetch_all()
+        view = self._node.controller.view
+        heard = {settings.node_id, *(view.group if view else ())} - failed
+        missing = [name for number, name in settings.nodes if number not in heard]
+        return {**await self._page(after, {}), "missing": missing}
+
+    async def _page(self, after: str, known: Mapping[str, int]) -> dict[str, Any]:
+        now_ms = clock.epoch_ms()
+        if not self._tasks[0].done():
+            self._witness.tick(now_ms)
+        try:
+            async with asyncio.timeout(LIMIT_S):
+                await self._save()
+                texts, following = await self._on_disk(partial(self._files.page, after, known))
+        except OSError as error:
+            problem = error.strerror or "the disk does not answer"
+            raise ApiError(errors.FAILED, f"cannot read {self._files.folder}: {problem}; use another node") from None
+        return {"texts": texts, "next": following, "now_ms": now_ms}

@@ -1,0 +1,261 @@
+"""Runs the checks of `crm.health.checks` on this member, and shares their results. The node never waits for them.
+
+Theory of operation. One task wakes every few seconds, and begins what is due. Inspections run as a process. Questions
+about disks and to services run in threads that nobody joins, because a dead server can block them for ever. No check
+begins again while its last attempt hangs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import sys
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, replace
+from functools import partial
+from typing import Any, Final
+
+from lxml import etree
+
+from agents.checks import disk_space, duplicate_address, notes, routes
+from agents.checks.check import Check, Result, Topic, stamps
+from agents.common.ipc.errors import BAD_REQUEST, ApiError
+from agents.common.process.daemon_thread import in_loose_thread
+from agents.runner.environment import base_environment
+from agents.runner.paths import AgentPaths
+from agents.runner.process import run_process
+from crm.api.server import Call
+from crm.cib import xml
+from crm.cib.records import updates
+from crm.core.controller import spare_checks
+from crm.daemon.base.clock import now_ms
+from crm.daemon.base.own_thread import in_own_thread
+from crm.daemon.base.tasks import Tasks
+from crm.daemon.node.assembly import Node
+from crm.daemon.observers.availability import Recorder
+from crm.daemon.observers.client_checks import ClientChecks
+from crm.health.checks import required_checks
+from crm.health.checks.check_schedule import INSPECTED, RARE, CheckSchedule, Entry
+from crm.health.checks.member_results import rows_of
+
+PULSE_MS: Final = 2500
+PROCESS_MS: Final = 240_000
+MAX_IN_A_PROCESS: Final = 50
+PEER_LIMIT_S: Final = 5.0
+POST_MS_PER_CHECK: Final = 8
+"""Large clusters share their results less often, but at least once in each quick period."""
+PATIENCE_S: Final = 0.1
+"""Time after which the next quick check begins beside one that has not ended."""
+_PROGRAMS: Final = {"agents.checks": INSPECTED, "crm.health.self_check": RARE}
+_WITH_UPKEEP: Final = (Topic.HOLDER, Topic.UNIT, Topic.CONTAINER)
+"""These also report what other managers do to the resource (`agents.runner.repair`)."""
+_POST: Final = "conditions.post"
+_REPEAT: Final = "checks.repeat"
+
+_log = logging.getLogger("vigil.conditions")
+
+
+class ConditionChecks:
+    """One member's part. `on_record` is a listener of the journal."""
+
+    def __init__(self, node: Node, availability: Recorder) -> None:
+        self._node, self._me = node, node.settings.node_name
+        self._availability = availability
+        self._rounds = CheckSchedule()
+        self._clients = ClientChecks(node, availability)
+        self._tasks = Tasks(lambda error: _log.error("internal error in the checks: %r", error, exc_info=error))
+        self._lanes: dict[str, asyncio.Task[None]] = {}
+        self._basis: tuple[object, ...] = ()
+        self._stamped_ms = self._shared_ms = 0
+        self._has_news = False
+        node.peers.handler(_POST, self._on_post)
+        node.peers.handler(_REPEAT, self._on_repeat)
+        node.api.method(_REPEAT, self.repeat)
+
+    def start(self) -> None:
+        self._tasks.start(self._run())
+
+    async def close(self) -> None:
+        await self._tasks.cancel()
+
+    def on_record(self, record: Mapping[str, Any]) -> None:
+        acts = record["event"] in ("action", "action_result") and record["operation"] not in ("monitor", "notify")
+        if acts or record["event"] == "upkeep":
+            self._rounds.on_operation(record["resource"].partition(":")[0], now_ms())
+        elif record["event"] == "view":
+            self._node.conditions.keep(self._members().values())
+
+    def folders_of(self, primitive: str) -> list[str]:
+        """Return the places of a primitive's data that only its inspection knows."""
+        return [path for each in self._rounds.results_of(primitive) for path in each.folders]
+
+    async def repeat(self, call: Call) -> dict[str, Any]:
+        """Repeat a rare check now, because a client has had another result. Only the DC checks the fencing."""
+        call.only("kind")
+        if (kind := call.need_text("kind")) not in RARE:
+            raise ApiError(BAD_REQUEST, f"kind: expected {' or '.join(RARE)}")
+        dc = self._node.controller.dc
+        if kind == Topic.FENCING and dc not in (None, self._node.settings.node_id):
+            await self._post(dc or 0, _REPEAT, {"kind": kind})
+        await self._on_repeat({"kind": kind})
+        return {}
+
+    async def _on_repeat(self, params: dict[str, Any]) -> None:
+        if entry := self._rounds.entries.get((params["kind"], "")):
+            entry.due_ms = now_ms()
+
+    def _members(self) -> dict[int, str]:
+        view = self._node.controller.view
+        return {each.node_id: each.name for each in view.members if each.node_id in view.group} if view else {}
+
+    async def _run(self) -> None:
+        await self._clients.load()
+        rounds, controller = self._rounds, self._node.controller
+        lanes: dict[str, Callable[[], Coroutine[None, None, None]]] = {
+            "stamps": self._compare_stamps,
+            "quick": self._quick,
+        }
+        lanes |= {module: partial(self._inspect, module) for module in _PROGRAMS}
+        while True:
+            await asyncio.sleep(min(PULSE_MS, rounds.quick_ms if rounds.round_ms else PULSE_MS) / 1000)
+            if controller.synced and not controller.shutting_down:
+                await self._list()
+                for name, work in lanes.items():
+                    if name not in self._lanes or self._lanes[name].done():
+                        self._lanes[name] = self._tasks.start(work())
+
+    async def _list(self) -> None:
+        node, document = self._node, self._node.cib.document
+        basis = document.get("admin_epoch"), document.get("epoch"), node.controller.view, node.controller.dc
+        if basis == self._basis:
+            return
+        self._basis, self._has_news, round_ms = basis, True, spare_checks.interval_ms(document)
+        text = b"<cib>%b</cib>" % b"".join(map(etree.tostring, document.iterfind("configuration")))
+        checks = await in_own_thread(lambda: required_checks.checks_of(xml.parse(text), self._me)) if round_ms else []
+        if round_ms:
+            tidy = partial(notes.keep, node.settings.state_dir / notes.FOLDER, tuple(checks))
+            self._tasks.start(in_loose_thread(tidy))
+        own = {"run_dir": str(node.settings.run_dir)}
+        checks.append(Check(Topic.ROOM, "", {"written": [str(node.settings.state_dir), *own.values()], "mounts": []}))
+        checks.append(Check(Topic.NODE, "", own))
+        if node.controller.dc == node.settings.node_id:
+            checks.append(Check(Topic.FENCING, "", {**own, "members": sorted(self._members())}))
+        self._rounds.use(checks, round_ms, now_ms())
+        self._rounds.repeat_for(updates.occasion(node.cib.document), now_ms())
+        self._clients.use(checks)
+
+    def _end(self, entry: Entry, result: Result | None) -> None:
+        if result is not None and entry.check.kind in _WITH_UPKEEP:
+            result = replace(
+                result, obstacles=(*result.obstacles, *self._node.executing.obstacles(entry.check.subject))
+            )
+        self._rounds.on_result(entry, result, now_ms())
+        self._has_news = True
+
+    # --- inspections -------------------------------------------------------------------------------------------------
+
+    async def _compare_stamps(self) -> None:
+        """Bring forward the checks whose files have changed. A person who repairs something waits for that."""
+        entries = [each for each in self._rounds.entries.values() if each.result.stamps and not each.is_running]
+        if now_ms() - self._stamped_ms >= self._rounds.quick_ms:
+            self._stamped_ms = now_ms()
+        else:
+            entries = [each for each in entries if each.result.obstacles]
+        if known := {each: each.result for each in entries if not each.has_failed}:
+            present = await in_loose_thread(partial(stamps, *{path for each in known.values() for path in each.stamps}))
+            for entry, result in known.items():
+                if not entry.is_running and not result.stamps.items() <= present.items():
+                    entry.due_ms = now_ms()
+
+    async def _inspect(self, module: str) -> None:
+        due = self._rounds.take(_PROGRAMS[module], now_ms())
+        for first in range(0, len(due), MAX_IN_A_PROCESS):
+            entries = due[first : first + MAX_IN_A_PROCESS]
+            results = await self._results(module, [self._order(each.check) for each in entries])
+            for each in entries:
+                self._end(each, results.get(each.check.key))
+            self._share()
+
+    def _order(self, check: Check) -> dict[str, Any]:
+        places, peers = self._availability.places(check.subject), {*self._members().values()} - {self._me}
+        elsewhere = self._node.conditions.results(check.key, places & peers)
+        listens = [place for each in elsewhere for place in each.listens]
+        now = {"active": self._me in places, "peers": sorted(peers), "listens": listens}
+        own = {"notes": str(self._node.settings.state_dir / notes.FOLDER), "round_s": self._rounds.round_ms // 1000}
+        return {**asdict(check), "given": {**check.given, **now, **own}}
+
+    async def _results(self, module: str, orders: Sequence[object]) -> dict[tuple[str, ...], Result]:
+        command, environment = (sys.executable, "-P", "-m", module), base_environment(self._node.executing.runner.paths)
+        try:
+            ended = await run_process(command, environment, PROCESS_MS, stdin=json.dumps(orders).encode())
+        except OSError as error:
+            _log.warning("the checks cannot start: %s", error)
+            return {}
+        if ended.code != 0:
+            said = ended.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+            _log.warning("not all checks have ended: %s", said or "one of them hangs")
+        found = {}
+        for text in ended.stdout.splitlines():
+            with suppress(ValueError):  # The process was ended within a line.
+                if "result" in (line := json.loads(text)):
+                    found[tuple(line["key"])] = Result.of(line["result"])
+                else:
+                    _log.warning("the check %s has no result: %s", " ".join(line["key"]), line["error"])
+        return found
+
+    # --- room and clients --------------------------------------------------------------------------------------------
+
+    async def _quick(self) -> None:
+        for kind, work in ((Topic.ROOM, self._room), (Topic.CLIENT, self._client), (Topic.HOLDER, self._holder)):
+            for entry in self._rounds.take((kind,), now_ms()):
+                await asyncio.wait([self._tasks.start(work(entry))], timeout=PATIENCE_S)
+        self._share()
+
+    async def _room(self, entry: Entry) -> None:
+        subject, given = entry.check.subject, entry.check.given
+        used = self.folders_of(subject)
+        used += given["mounts"] if self._me in self._availability.places(subject) else ()
+        look = partial(disk_space.inspect, given["written"], used, {each.path for each in entry.result.obstacles})
+        self._end(entry, Result(await in_loose_thread(look) if used or given["written"] else ()))
+
+    async def _holder(self, entry: Entry) -> None:
+        check, result = entry.check, None
+        try:
+            if not check.subject:
+                result = Result(await in_loose_thread(duplicate_address.returned_keepalived))
+            elif self._me in self._availability.places(check.subject):
+                asked = duplicate_address.sample(check.given["addresses"], entry.result.obstacles)
+                refused = partial(routes.refused, AgentPaths.from_environment().rsctmp, check.subject)
+                result = Result(await in_loose_thread(lambda: duplicate_address.others(asked) + refused()))
+            else:
+                result = Result()
+        except OSError as error:
+            if not entry.has_failed:
+                _log.warning("the check holder %s has no result: %s", check.subject, error)
+        self._end(entry, result)
+
+    async def _client(self, entry: Entry) -> None:
+        self._end(entry, await self._clients.ask(entry.check, self._rounds.round_ms))
+        if self._clients.is_urgent(entry.check):
+            entry.due_ms = now_ms() + self._rounds.quick_ms // 4
+
+    # --- other members -----------------------------------------------------------------------------------------------
+
+    def _share(self) -> None:
+        pause_ms = min(POST_MS_PER_CHECK * len(self._rounds.entries), self._rounds.quick_ms)
+        if self._has_news and now_ms() - self._shared_ms >= pause_ms:
+            self._shared_ms = now_ms()
+            self._has_news, rows = False, rows_of(self._rounds, now_ms())
+            self._node.conditions.post(self._me, rows, now_ms())
+            for member in self._members().keys() - {self._node.settings.node_id}:
+                self._tasks.start(self._post(member, _POST, {"member": self._me, "rows": rows}))
+
+    async def _post(self, member: int, method: str, params: dict[str, Any]) -> None:
+        with suppress(ApiError, TimeoutError):  # It has an earlier version, or gets the next post.
+            async with asyncio.timeout(PEER_LIMIT_S):
+                await self._node.peers.call(member, method, params)
+
+    async def _on_post(self, params: dict[str, Any]) -> None:
+        self._node.conditions.post(params["member"], params["rows"], now_ms())

@@ -1,0 +1,186 @@
+"""Probes what this member's services need, asks the others for their proofs, and publishes the faults.
+
+Theory of operation. One task wakes each second. It begins what is due, and waits for none of it. So a probe or a member
+that hangs delays nothing else. A member without a fault sends nothing. `crm.health.node_health.tracker` has the rules.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Coroutine, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from lxml import etree
+
+from agents.common.ipc.errors import ApiError
+from crm.cib import xml
+from crm.cib.records import node_faults
+from crm.cib.records.node_faults import ATTRIBUTE, Kind
+from crm.core.controller.messages import Changes
+from crm.daemon.base.clock import now_ms
+from crm.daemon.base.tasks import Broken, Tasks
+from crm.health.node_health import requirements
+from crm.health.node_health.requirements import Requirement, Requirements
+from crm.health.node_health.tracker import Outcome, Proof, Result, Target, Tracker, Users
+
+if TYPE_CHECKING:
+    from crm.daemon.node.assembly import Node
+    from crm.daemon.observers.node_tests import NodeTests
+
+PULSE_S: Final = 1.0
+LOCATE_MS: Final = 30_000
+"""Time after which interfaces and mount points are looked up again. While a probe fails, that happens in each pulse."""
+ANSWER_S: Final = 5.0
+_PROOFS: Final = "fitness.proofs"
+
+_log = logging.getLogger("vigil.fitness")
+
+
+class NodeHealth:
+    """One member's part. `folders_of`: the further folders that the inspection of a primitive has found."""
+
+    def __init__(
+        self, node: Node, probes: NodeTests, folders_of: Callable[[str], Iterable[str]], on_error: Broken | None = None
+    ) -> None:
+        self._node, self._probes, self._folders_of = node, probes, folders_of
+        self._tracker = Tracker()
+        self._tasks = Tasks(on_error or _log_error)
+        self._lanes: dict[object, asyncio.Task[None]] = {}
+        self._required = Requirements()
+        self._version: tuple[object, ...] = ()
+        self._places: dict[Kind, dict[Requirement, str]] = {kind: {} for kind in Kind}
+        self._locate_ms = dict.fromkeys(Kind, 0)
+        self._progress: dict[Target, str] = {}
+        node.peers.handler(_PROOFS, self._on_question)
+
+    def start(self) -> None:
+        self._tasks.start(self._run())
+
+    async def close(self) -> None:
+        await self._tasks.cancel()
+
+    async def _run(self) -> None:
+        while True:
+            await asyncio.sleep(PULSE_S)
+            self._pulse()
+
+    def _pulse(self) -> None:
+        tracker, document, now = self._tracker, self._node.cib.document, now_ms()
+        if self._version != (document.get("admin_epoch"), document.get("epoch")):
+            self._begin("requirements", self._read)
+        self._watch_progress()
+        for target in tracker.take(now):
+            self._tasks.start(self._probe(target))
+        suspects = tracker.suspects(now)
+        for kind in Kind:
+            if now >= self._locate_ms[kind] or any(target.kind is kind for target, _ in suspects):
+                self._begin(kind, partial(self._locate, kind))
+        view = self._node.controller.view
+        for member in view.group - {self._node.settings.node_id} if suspects and view else ():
+            self._begin(member, partial(self._ask, member, suspects))
+        self._announce()
+
+    def _begin(self, lane: object, work: Callable[[], Coroutine[None, None, None]]) -> None:
+        """Begin some work, unless the last one of its lane still runs."""
+        if lane not in self._lanes or self._lanes[lane].done():
+            self._lanes[lane] = self._tasks.start(work())
+
+    # --- what is probed ----------------------------------------------------------------------------------------------
+
+    async def _read(self) -> None:
+        document, settings = self._node.cib.document, self._node.settings
+        version = document.get("admin_epoch"), document.get("epoch")
+        text = b"<cib>%b</cib>" % b"".join(map(etree.tostring, document.iterfind("configuration")))
+        with suppress(RuntimeError):  # No thread can start now. The next pulse tries again.
+            self._required = await self._probes.beside(
+                lambda: requirements.of(xml.parse(text), settings.node_name, str(settings.state_dir))
+            )
+            self._version, self._locate_ms = version, dict.fromkeys(Kind, 0)
+
+    async def _locate(self, kind: Kind) -> None:
+        """Find the targets of one kind. A fault may hide a place, so the last known one stays."""
+        required, before = self._required, self._places[kind]
+        self._locate_ms[kind] = now_ms() + LOCATE_MS
+        wanted = [each for each in required.stated if each.kind is kind]
+        for primitive, top in required.inspected if kind is Kind.DISK else ():
+            wanted += (Requirement(kind, top, path) for path in self._folders_of(primitive))
+        try:
+            found = await self._probes.locate(kind, wanted, required.mounted)
+        except (OSError, ValueError, RuntimeError) as error:
+            _log.warning("the probes cannot find the %s of the services: %s", kind, error)
+            return
+        places = ((each, found.get(each, before.get(each))) for each in wanted)
+        self._places[kind] = {each: item for each, item in places if item is not None}
+        if self._places[kind] != before:
+            targets = _targets(each for known in self._places.values() for each in known.items())
+            self._tracker.use(targets, now_ms())
+            self._probes.keep(targets)
+
+    # --- probes and proofs -------------------------------------------------------------------------------------------
+
+    async def _probe(self, target: Target) -> None:
+        outcome = Outcome(Result.UNKNOWN)
+        try:
+            outcome = await self._probes.probe(target)
+        finally:
+            self._tracker.on_outcome(target, outcome, now_ms())
+        self._announce()
+
+    def _watch_progress(self) -> None:
+        before, self._progress = self._progress, {each: self._probes.progress(each) for each in self._tracker.running()}
+        for target, count in self._progress.items():
+            if before.get(target, count) != count:
+                self._tracker.on_progress(target, now_ms())
+
+    async def _ask(self, member: int, suspects: list[tuple[Target, Users]]) -> None:
+        asked_ms, questions = now_ms(), [[target.kind, users.all] for target, users in suspects]
+        # A member without an answer keeps its last proof, which grows old. One of 0.4.0 never has any.
+        with suppress(ApiError, TimeoutError):
+            async with asyncio.timeout(ANSWER_S):
+                answers = await self._node.peers.call(member, _PROOFS, {"questions": questions})
+            for (target, _), answer in zip(suspects, answers, strict=True):
+                proof = None if answer is None else Proof(answer["age_ms"], answer["well_ms"], answer["only_linked"])
+                self._tracker.on_proof(target, self._node.name_of(member), proof, asked_ms, now_ms())
+
+    async def _on_question(self, params: dict[str, Any]) -> list[dict[str, Any] | None]:
+        kinds, now = {each.value: each for each in Kind}, now_ms()
+        proofs = (
+            self._tracker.proof(kinds[kind], users, now) if kind in kinds else None
+            for kind, users in params["questions"]
+        )
+        return [each and each._asdict() for each in proofs]
+
+    def _announce(self) -> None:
+        controller = self._node.controller
+        value = node_faults.text_of(self._tracker.faults(self._required.leaving, now_ms()))
+        if controller.synced and controller.own_attributes().get(ATTRIBUTE) != value:
+            self._begin(ATTRIBUTE, partial(self._publish, value))
+
+    async def _publish(self, value: str | None) -> None:
+        settings = self._node.settings
+        word = self._node.controller.attributes.wish(str(settings.node_id), settings.node_name, ATTRIBUTE, value)
+        causes = [each.cause for each in node_faults.read({ATTRIBUTE: value or ""}) if each.is_active]
+        reason = f"on {settings.node_name}, {' and '.join(causes) or 'all probes pass'}"
+        with suppress(ApiError):  # The next pulse tries again.
+            await self._node.controlling.promise(Changes(reason=reason, words=(word,)))
+
+
+def _log_error(error: BaseException) -> None:
+    """Let the crm go on. The services do not depend on the probes."""
+    _log.error("internal error in the probes: %r", error, exc_info=error)
+
+
+def _targets(places: Iterable[tuple[Requirement, str]]) -> dict[Target, Users]:
+    sharing: dict[Target, list[Requirement]] = {}
+    for requirement, item in places:
+        sharing.setdefault(Target(requirement.kind, item), []).append(requirement)
+    return {
+        target: Users(
+            tuple(sorted({each.resource for each in alike})),
+            tuple(sorted({each.resource for each in alike if each.holds})),
+        )
+        for target, alike in sharing.items()
+    }

@@ -1,0 +1,221 @@
+"""Probes this machine's networks, disks and ability to start a process. `crm.health.node_health` judges the outcomes.
+
+Theory of operation. Each probe has a thread of its own, which begins before any fault. So a disk that hangs holds up
+no other probe, and a machine that cannot start a thread can still say so.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import json
+import os
+import queue
+import subprocess
+import threading
+from collections.abc import Callable, Collection, Iterable
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from ipaddress import ip_address
+from pathlib import Path, PurePath
+from typing import Any, Final, TypeVar
+
+from agents.checks.disk_space import LOST
+from agents.common.linux import mount_table
+from agents.common.linux.mount_table import Mount
+from crm.cib.records.node_faults import Kind
+from crm.daemon.base.own_thread import in_own_thread
+from crm.health.node_health.requirements import Requirement
+from crm.health.node_health.tracker import Outcome, Result, Target
+from messaging.links.interface_probe import InterfaceProbe, Reach, interface_for
+from messaging.links.witness_probe import kernel_tables
+
+BLOCK: Final = bytes(4096)
+"""What one probe writes to a disk."""
+NAME: Final = ".vigil-probe"
+"""The file on a local file system that has no files without a name. It is deleted at once."""
+_REMOTE: Final = ("nfs", "cifs", "smb", "fuse", "ceph", "9p", "virtiofs", "autofs")
+_EXHAUSTED: Final = (errno.EAGAIN, errno.ENOMEM, errno.ENFILE)
+_DAMAGED: Final = (*LOST, errno.EUCLEAN, errno.EBADMSG)
+_WRITES: Final = 4
+"""The field with the completed writes in a block device's `stat` (Linux's Documentation/block/stat.rst)."""
+_REACHES: Final = {
+    Reach.ANSWERED: Outcome(Result.PASSED),
+    Reach.LINKED: Outcome(Result.LINKED),
+    Reach.DOWN: Outcome(Result.FAILED, "{} has no carrier"),
+    Reach.GATEWAY_LOST: Outcome(Result.SILENT, "the gateway on {} does not answer"),
+    Reach.NOBODY: Outcome(Result.UNSURE, "no machine on {} answers"),
+}
+
+_Value = TypeVar("_Value")
+
+
+class _Lane:
+    """A thread that does one piece of work after the other. Nobody joins it, because it may hang for ever."""
+
+    def __init__(self) -> None:
+        self._work: queue.SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None] = queue.SimpleQueue()
+        threading.Thread(target=self._run, name="probe", daemon=True).start()
+
+    async def call(self, work: Callable[[], _Value]) -> _Value:
+        future: Future[_Value] = Future()
+        future.set_running_or_notify_cancel()
+        self._work.put((work, future))
+        return await asyncio.wrap_future(future)
+
+    def close(self) -> None:
+        self._work.put(None)
+
+    def _run(self) -> None:
+        for work, future in iter(self._work.get, None):
+            try:
+                future.set_result(work())
+            except Exception as error:  # The caller gets it.
+                future.set_exception(error)
+
+
+class NodeTests:
+    """The probes of a real machine. The simulator replaces this class."""
+
+    def __init__(self, run_dir: Path) -> None:
+        self._resolved = run_dir / "resolved.json"
+        self._lanes: dict[object, _Lane] = {}
+        self._interfaces: dict[str, InterfaceProbe] = {}
+        self._members: frozenset[str] = frozenset()
+        self._addresses: frozenset[str] = frozenset()
+        self._mounts: dict[str, Mount] = {}
+        self._counters: dict[str, Path] = {}
+        self._written: set[str] = set()
+
+    @staticmethod
+    async def beside(work: Callable[[], _Value]) -> _Value:
+        """Return the result of long work on a tree of its own. Raise RuntimeError if no thread can start."""
+        return await in_own_thread(work)
+
+    async def locate(
+        self, kind: Kind, requirements: Collection[Requirement], mounted: Collection[str]
+    ) -> dict[Requirement, str | None]:
+        """Return the interface or mount point of requirements. None: it is not to be probed.
+
+        A requirement is left out if its place cannot be found now. `mounted`: the mount points of the cluster.
+        """
+        if kind is Kind.PROCESS or not requirements:
+            return dict.fromkeys(requirements, "")
+        work = self._networks if kind is Kind.NETWORK else partial(self._disks, mounted)
+        return await self._lane(kind).call(partial(work, requirements))
+
+    async def probe(self, target: Target) -> Outcome:
+        """Return the outcome of one attempt. That may take for ever."""
+        attempts = {Kind.NETWORK: self._ask, Kind.DISK: self._write, Kind.PROCESS: _start}
+        return await self._lane(target).call(partial(attempts[target.kind], target.item))
+
+    def progress(self, target: Target) -> str:
+        """Return a text that changes whenever the disk of a target completes a write. "" if that is not known."""
+        with suppress(OSError, KeyError, IndexError):
+            return self._counters[target.item].read_text(encoding="ascii").split()[_WRITES]
+        return ""
+
+    def keep(self, targets: Collection[Target]) -> None:
+        """End the threads of all other targets."""
+        for target in [each for each in self._lanes if isinstance(each, Target) and each not in targets]:
+            self._lanes.pop(target).close()
+            self._interfaces.pop(target.item, None)
+
+    def _lane(self, key: object) -> _Lane:
+        if key not in self._lanes:
+            self._lanes[key] = _Lane()
+        return self._lanes[key]
+
+    # --- networks ----------------------------------------------------------------------------------------------------
+
+    def _networks(self, requirements: Collection[Requirement]) -> dict[Requirement, str | None]:
+        self._members = frozenset(_members(json.loads(self._resolved.read_bytes())))
+        self._addresses = frozenset(each.place for each in requirements)
+        if any(ip_address(each).is_loopback for each in self._members):  # A trial on one machine has no cable.
+            return dict.fromkeys(requirements)
+        tables = kernel_tables()
+        return {each: found for each in requirements if (found := interface_for(tables, each.place, each.nic))}
+
+    def _ask(self, interface: str) -> Outcome:
+        probe = self._interfaces.setdefault(interface, InterfaceProbe(interface))
+        result, cause = _REACHES[probe.ask(self._members, self._addresses)]
+        return Outcome(result, cause.format(interface))
+
+    # --- disks -------------------------------------------------------------------------------------------------------
+
+    def _disks(self, mounted: Collection[str], requirements: Collection[Requirement]) -> dict[Requirement, str | None]:
+        """Return one mount point for each file system, although it may be mounted in several places."""
+        mounts, moving = mount_table.read(), {*mounted, *map(os.path.realpath, mounted)}
+        on: dict[Requirement, Mount | None] = {}
+        for each in requirements:
+            real = os.path.realpath(each.place)
+            moves = any(PurePath(path).is_relative_to(point) for path in (each.place, real) for point in moving)
+            on[each] = None if moves else mount_table.of(mounts, real)
+        chosen: dict[str, Mount] = {}
+        for mount in sorted(filter(None, on.values()), key=lambda each: (not each.writable, len(each.point))):
+            chosen.setdefault(mount.device, mount)
+        self._mounts = self._mounts | {each.point: each for each in chosen.values()}
+        self._counters = {each.point: _counters_of(each) for each in chosen.values()}
+        return {each: mount and chosen[mount.device].point for each, mount in on.items()}
+
+    def _write(self, point: str) -> Outcome:
+        try:
+            _write_block(self._mounts[point])
+        except OSError as error:
+            if error.errno == errno.EROFS and point in self._written:
+                return Outcome(Result.FAILED, f"the disk of {point} has become read-only")
+            if error.errno in _DAMAGED:
+                return Outcome(Result.FAILED, f"the disk of {point} fails: {error.strerror}")
+            return Outcome(Result.UNKNOWN)
+        self._written.add(point)
+        return Outcome(Result.PASSED)
+
+
+def _members(resolved: Any) -> Iterable[str]:
+    """Yield the addresses of all members, on all links."""
+    for host in (end["host"] for node in resolved["nodes"] for end in node["endpoints"]):
+        with suppress(ValueError):  # a serial line
+            yield str(ip_address(resolved.get("hosts", {}).get(host, host)))
+
+
+def _counters_of(mount: Mount) -> Path:
+    """Return the statistics of a mount's block device. Btrfs has a number of its own, so its source counts."""
+    device = mount.device
+    if device.startswith("0:") and mount.source.startswith("/dev/"):
+        with suppress(OSError):
+            number = Path(mount.source).stat().st_rdev
+            device = f"{os.major(number)}:{os.minor(number)}"
+    return Path("/sys/dev/block", device, "stat")
+
+
+def _write_block(mount: Mount) -> None:
+    """Write one block to a file without a name, and flush it. So no mirror and no backup sees the probe."""
+    if mount.kind.startswith(_REMOTE):  # Other machines would see a file. This question reaches the server, too.
+        os.statvfs(mount.point)
+        return
+    try:
+        descriptor = os.open(mount.point, os.O_TMPFILE | os.O_WRONLY, 0o600)
+    except OSError as error:
+        if error.errno != errno.EOPNOTSUPP:
+            raise
+        name = Path(mount.point, NAME)
+        name.unlink(missing_ok=True)
+        descriptor = os.open(name, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
+        with suppress(OSError):
+            name.unlink()
+    try:
+        os.write(descriptor, BLOCK)
+        os.fdatasync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _start(_: str) -> Outcome:
+    try:
+        ended = subprocess.run(("/bin/true",), env={}, check=False)
+    except OSError as error:
+        if error.errno in (*_EXHAUSTED, *_DAMAGED):
+            return Outcome(Result.FAILED, f"no process can be started: {error.strerror}")
+        return Outcome(Result.UNKNOWN)
+    return Outcome(Result.UNKNOWN if ended.returncode else Result.PASSED)

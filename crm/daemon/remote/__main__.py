@@ -1,0 +1,5 @@
+import sys
+
+from crm.daemon.remote.command import main
+
+sys.exit(main())

@@ -1,0 +1,63 @@
+"""Make the change of a command."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from crm.admin.commands.command import ANYBODY, Author, Command, Departure
+from crm.admin.commands.costs import EVERYTHING, Kind
+from crm.admin.verbs.documents import DocumentTarget
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
+    from crm.forecast.review.command import Review
+
+T = TypeVar("T")
+PATIENCE_S: Final = 30.0
+"""Time for a standby to catch up before its primary's node goes. It is below the timeout of the network API."""
+
+
+def apply(command: Command[T], cluster: Target, accepted: Collection[Kind], author: Author = ANYBODY) -> T:
+    """Run a command, and return its result. Raise `Refused` instead if it has a cost of a kind that is not accepted.
+
+    The costs are those of this moment, because the cluster may have changed while a person read the review.
+    A command that waits raises `Missed` if it has not reached the wanted state.
+    """
+    if refused := EVERYTHING.difference(accepted):
+        fresh_review(command, cluster, measure=command.data_loss in refused, patience_s=0).refuse(refused)
+    if not command.waits:
+        return command.run(cluster, author)
+    from crm.forecast.review import outcome
+
+    change = fresh_review(command, cluster, measure=False)
+    result = command.run(cluster, author)
+    outcome.confirm(cluster, change)
+    return result
+
+
+def fresh_review(
+    command: Command[object],
+    cluster: Target,
+    *,
+    thorough: bool = False,
+    measure: bool = True,
+    patience_s: float = PATIENCE_S,
+    tell: Callable[[str], object] | None = None,
+) -> Review:
+    """Return the review of a command that is about to run.
+
+    `measure`: if it replaces a primary, the standbys are measured anew. If it takes the primary's node away, they get
+    `patience_s` to catch up, and `tell` gets what they lack. Fencing waits for nothing, because its node may hang.
+    """
+    from crm.admin.verbs.replicas import catching_up
+    from crm.forecast.review.command import review
+
+    found = review(command, cluster, thorough=thorough)
+    live = measure and not isinstance(cluster, DocumentTarget)
+    if not live or command.data_loss is None or command.departure is Departure.POWER:
+        return found
+    if not catching_up.matters(found.before, command.assume):
+        return found
+    catching_up.wait(lambda: catching_up.before(cluster, command.assume), patience_s if command.departure else 0, tell)
+    return review(command, cluster, thorough=thorough)

@@ -1,0 +1,97 @@
+"""Remembers the recent times in which primitives were down, from the sightings of the availability record.
+
+Most outages are over before the verdict of health is asked. Every member keeps the gaps, so a new DC knows them too.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from typing import Final
+
+from crm.health.availability.from_events import Kind, State
+from crm.health.availability.record import Evidence
+from crm.health.availability.recorder import Sighting
+
+KEPT_MS: Final = 120_000
+"""Time after its end for which a gap waits to be told."""
+AFTER_A_CHANGE_MS: Final = 60_000
+"""A stop without a known reason counts as planned for so long after a person has changed the configuration."""
+UNSTEADY_FAULTS: Final = 3
+UNSTEADY_MS: Final = 600_000
+
+
+@dataclass(frozen=True, slots=True)
+class Downtime:
+    """`fault`: the failure or loss that has caused it; empty if there was none. `certain`: it was seen down."""
+
+    begin_ms: int
+    end_ms: int = 0
+    fault: str = ""
+    planned: bool = False
+    certain: bool = False
+    crashed: bool = False
+    found_down: bool = False
+    """Whether this member has not seen its beginning."""
+
+
+class Downtimes:
+    """The last gap of each primitive. Faults that follow each other before they are told make one gap."""
+
+    def __init__(self) -> None:
+        self._gaps: dict[str, Downtime] = {}
+        self._up: set[str] = set()
+        self._faults: dict[str, deque[int]] = {}
+        self._changed_ms = 0
+
+    def on_change(self, now_ms: int) -> None:
+        self._changed_ms = now_ms
+
+    def follows_change(self, now_ms: int) -> bool:
+        return now_ms - self._changed_ms < AFTER_A_CHANGE_MS
+
+    def see(self, part: str, sighting: Sighting, now_ms: int) -> None:
+        evidence, why, loss = sighting
+        if evidence is Evidence.DELETED:
+            self.forget([part])
+            self._up.discard(part)
+            self._faults.pop(part, None)
+            return
+        gap, was_up = next(iter(self.of([part], now_ms)), None), part in self._up
+        if evidence.state is State.UP:
+            self._up.add(part)
+            if gap is not None and gap.certain and gap.fault:
+                self._gaps[part] = replace(gap, end_ms=gap.end_ms or now_ms)
+            else:
+                self.forget([part])
+            return
+        self._up.discard(part)
+        crashed = why.kind is Kind.FAILURE
+        fault = f"{loss.node} was lost" if loss else why.text if crashed else ""
+        if was_up and evidence is Evidence.CUT_OFF:
+            fault = fault or "the cluster had no quorum"
+        if was_up and fault:
+            self._faults.setdefault(part, deque(maxlen=UNSTEADY_FAULTS)).append(now_ms)
+        if gap is None:
+            planned = why.kind is Kind.CHANGE or self.follows_change(now_ms)
+            gap = Downtime(loss.since_ms if loss else now_ms, planned=planned, found_down=not was_up)
+        if fault and not gap.fault:
+            gap = Downtime(loss.since_ms if loss else now_ms, fault=fault, crashed=crashed)
+        if fault or not gap.end_ms:
+            self._gaps[part] = replace(gap, end_ms=0, certain=gap.certain or evidence.state is State.DOWN)
+
+    def of(self, parts: Iterable[str], now_ms: int) -> list[Downtime]:
+        """Return the gaps of these primitives, oldest first."""
+        found = (self._gaps[part] for part in parts if part in self._gaps)
+        recent = (each for each in found if not each.end_ms or now_ms - each.end_ms < KEPT_MS)
+        return sorted(recent, key=lambda each: each.begin_ms)
+
+    def is_unsteady(self, parts: Iterable[str], now_ms: int) -> bool:
+        """Return whether one of these primitives keeps failing."""
+        times = (self._faults.get(part, ()) for part in parts)
+        return any(sum(now_ms - at_ms < UNSTEADY_MS for at_ms in each) >= UNSTEADY_FAULTS for each in times)
+
+    def forget(self, parts: Iterable[str]) -> None:
+        for part in parts:
+            self._gaps.pop(part, None)

@@ -1,0 +1,173 @@
+"""Decides when the outage of a service is told, and when it is over.
+
+Theory of operation. An outage is told when the cluster has done what it can, so the message has the final reason. It
+ends when the service has been seen running for a while, so a service that keeps crashing is one incident. The outage of
+a need has one message, which names the services that wait for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from crm.health.alerts.downtimes import Downtime, Downtimes
+from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
+from crm.health.alerts.incidents import Incident, Incidents
+from crm.health.alerts.planned_work import LASTING_MS, PLANNED_MS, PlannedWork
+from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span
+from crm.health.codes import Code
+from crm.health.finding import Identity
+from crm.health.row import After
+
+STEADY_AGAIN_MS: Final = 90_000
+"""Time for which a service that keeps failing has to run. The executor may delay its check for a minute."""
+NOTICED_MS: Final = 15_000
+"""Time after the return of a need in which a service's failure still belongs to that outage."""
+RESUMED_MS: Final = 60_000
+"""Time after the return of a need in which a service has to work again, if necessary by a restart."""
+
+
+def _key(service: str) -> Identity:
+    return Identity(Code.SERVICE_DOWN, service)
+
+
+class Outages:
+    """The narrator's rules for services."""
+
+    def __init__(self, incidents: Incidents, gaps: Downtimes, work: PlannedWork, timers: Timers) -> None:
+        self._incidents = incidents
+        self._gaps = gaps
+        self._work = work
+        self._timers = timers
+
+    def beginnings(self, picture: HealthSnapshot) -> Iterator[Incident]:
+        current = self._incidents.current()
+        lacked_quorum = any(key.code == Code.NO_QUORUM for key in current)
+        recovers = self._has_new_quorum(picture, lacked_quorum)
+        for service in picture.services:
+            if recovers and not picture.idle and service.state != "up":
+                continue
+            if _key(service.id) in current or self._waits_for_needs(service, current):
+                continue
+            if found := self._outage(service, picture.idle):
+                users = [
+                    each.id for each in picture.services if service.id in each.needs.split() and each.state != "off"
+                ]
+                found = (
+                    replace(found, opening=f"{found.opening} It is needed by {', '.join(users)}.") if users else found
+                )
+                # The message about the quorum has said that it is down.
+                yield replace(found, opening="") if recovers and service.state == "up" else found
+
+    def _has_new_quorum(self, picture: HealthSnapshot, lacked_quorum: bool) -> bool:
+        """Return whether quorum is back for less than `BUSY_MS`. No recovery could begin before."""
+        if not picture.quorate or not (lacked_quorum or self._timers.had("new quorum")):
+            return False
+        return not self._timers.has_lasted(self._timers.since("new quorum"), BUSY_MS)
+
+    def _waits_for_needs(self, service: Service, current: dict[Identity, Incident]) -> bool:
+        """Return whether the outage of a need explains all that is wrong with a service."""
+        gaps = self._gaps_of(service) if service.needs else []
+        if not service.needs or any(each.fault and not each.crashed for each in gaps):  # Its own node was lost.
+            return False
+        if service.needs_met_s is None:
+            if any(_key(name) in current for name in service.needs.split()):
+                return True
+            return not self._timers.has_lasted(self._timers.since("needs", service.id), PLANNED_MS)
+        met_ms = service.needs_met_s * 1000
+        if not gaps or any(each.fault and each.begin_ms > met_ms + NOTICED_MS for each in gaps):
+            return False
+        if all(0 < each.end_ms <= met_ms + RESUMED_MS for each in gaps):
+            self._gaps.forget(service.parts.split())  # Otherwise, the next crash would join these gaps.
+            return True
+        return not self._timers.has_lasted(met_ms, RESUMED_MS)
+
+    def _lacks_needs(self, service: Service) -> bool:
+        return service.needs_met_s is None or not self._timers.has_lasted(service.needs_met_s * 1000, RESUMED_MS)
+
+    def _outage(self, service: Service, idle: bool) -> Incident | None:
+        key, gaps = _key(service.id), self._gaps_of(service)
+        fault = next((each for each in gaps if each.fault and (each.certain or service.state == "down")), None)
+        if fault is not None and (fault.end_ms or service.state != "up"):
+            since_ms, patience_ms = fault.begin_ms, 0 if idle else BUSY_MS
+        elif service.state == "down":
+            since_ms = self._timers.since("present", key)
+            failed = bool(service.failure) and (not gaps or service.failed_s >= gaps[0].begin_ms // 1000)
+            patience_ms = 0 if failed and idle else self._patience_ms(service, gaps, idle)
+        else:
+            return None
+        if not self._timers.has_lasted(since_ms, patience_ms):
+            return None
+        reason = service.reason
+        if fault is not None and not (reason and idle):
+            is_new = fault.crashed and service.failed_s * 1000 > fault.begin_ms - LASTING_MS
+            reason = service.failure if is_new else fault.fault
+        text = f"{service.id} is down, because {reason.rstrip('.')}." if reason else f"{service.id} is down."
+        remedy = service.remedy
+        if self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms):
+            remedy = (
+                f"It keeps failing, so the next message comes when it has run for {span(STEADY_AGAIN_MS)}.\n{remedy}"
+            )
+        return replace(self._incidents.next(key, "error", text, remedy, since_ms), parts=service.parts)
+
+    def _patience_ms(self, service: Service, gaps: list[Downtime], idle: bool) -> int:
+        """Return how long a service may be down without a known fault. After a boot, agents may hold an election."""
+        if self._work.has_stopped(service, self._timers.now_ms):
+            return PLANNED_MS
+        return BUSY_MS if idle and not all(each.found_down for each in gaps) else LASTING_MS
+
+    def _gaps_of(self, service: Service) -> list[Downtime]:
+        """Return the gaps of a service, without those that the verdict contradicts, such as an ignored failure."""
+        for part in service.parts.split():
+            lasting = [each for each in self._gaps.of([part], self._timers.now_ms) if not each.end_ms]
+            if service.state == "off" or (
+                service.state == "up"
+                and lasting
+                and self._timers.has_lasted(self._timers.since("gap", part), STEADY_MS)
+            ):
+                self._gaps.forget([part])
+        return self._gaps.of(service.parts.split(), self._timers.now_ms)
+
+    def tells(self, problem: Problem, picture: HealthSnapshot) -> bool:
+        """Return whether a problem belongs to the outage of its service or of a need, or to work on the service."""
+        if After.NEED in problem.identity.row.after:
+            own = (
+                each for each in picture.services if each.needs and problem.subject in (each.id, *each.parts.split())
+            )
+            if any(map(self._lacks_needs, own)):
+                return True
+        if problem.code != Code.OPERATION_FAILED:
+            return False
+        for service in picture.services:
+            if problem.subject in service.parts.split():
+                last = self._incidents.last(_key(service.id))
+                covered = last is not None and (not last.end_ms or service.failed_s * 1000 <= last.end_ms + STEADY_MS)
+                return covered or service.state == "off"
+        return False
+
+    def endings(self, picture: HealthSnapshot) -> Iterator[Incident]:
+        services = {each.id: each for each in picture.services}
+        for incident in self._incidents.current().values():
+            if incident.code == Code.SERVICE_DOWN:
+                yield from self._recovery(incident, services.get(incident.subject), picture.idle)
+
+    def _recovery(self, incident: Incident, service: Service | None, idle: bool) -> Iterator[Incident]:
+        if service is None:
+            text = f"{incident.subject} is no longer a service of the cluster."
+            yield replace(incident.ended(self._timers.now_ms, text), unrepaired=True)
+        elif self._is_back(service, idle):
+            seen_ms = self._timers.since("gone", incident.key)
+            end_ms = max((each.end_ms for each in self._gaps_of(service)), default=seen_ms)
+            unsteady = self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms)
+            if self._timers.has_lasted(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
+                took = span(end_ms - incident.begin_ms)
+                loss = f" {service.loss}" if service.loss_s * 1000 > incident.begin_ms - STEADY_MS else ""
+                yield incident.ended(end_ms, f"{service.id} runs again after {took}, on {service.nodes}.{loss}")
+
+    def _is_back(self, service: Service, idle: bool) -> bool:
+        """Return whether a service was seen running. When its failure expires during the recovery, it only seems to."""
+        if service.state != "up" or service.awaited:
+            return False
+        gaps = self._gaps_of(service) if idle else self._gaps.of(service.parts.split(), self._timers.now_ms)
+        return all(each.end_ms for each in gaps)

@@ -1,0 +1,261 @@
+"""Follows one member's CIB, membership and events, and tells its witness how each service is.
+
+Theory of operation. Events only mark what has to be read again. `look` reads it, in small steps, so that the daemon can
+do its work in between. The status section counts only while the members are synchronised. Until then, nodes can only
+be lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Final
+
+from agents.common.formats.replication_record import CONDITION, Condition
+from crm.cib.history import NOT_RUNNING, is_plain_probe, rc_of, sorted_entries
+from crm.core.controller import membership, properties, status
+from crm.core.controller.status import reading
+from crm.core.events import words
+from crm.health.availability import services
+from crm.health.availability.from_events import Kind, Reasons, Why
+from crm.health.availability.recorder import Loss, PieceRecorder
+from crm.health.availability.service_state import Members, Role, ServiceState, role_of, service_of
+from crm.policy.related import related
+from crm.policy.values import truthy
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+SILENT_DEADTIMES: Final = 3
+"""A missed heartbeat belongs to the loss of a node if that follows within so many times `deadtime`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Situation:
+    """What the daemon knows now. `history` finds that of a resource, by the ids of node and resource."""
+
+    document: _Element
+    history: Callable[[str, str], _Element | None]
+    remotes: frozenset[str]
+    group: frozenset[str]
+    quorate: bool
+    synced: bool
+
+
+class AvailabilityObserver:
+    """Keeps the sightings of one member up to date. `recorded`: the services that have a record which has not ended."""
+
+    def __init__(self, me: str, deadtime_ms: int, witness: PieceRecorder, now: Callable[[], Situation]) -> None:
+        self.recorded: set[str] = set()
+        self.news = False
+        """Set when a sighting has changed."""
+        self._deadtime_ms = deadtime_ms
+        self._witness = witness
+        self._now = now
+        self._read_s = 0
+        self._sight = ServiceState(me, self._explain)
+        self._reasons = Reasons()
+        self._causes: dict[str, str] = {}
+        """By instance: the cause of the stop, demotion or failure that this member has just recorded."""
+        self._silent_ms: dict[str, int] = {}
+        self._losses: dict[str, Loss] = {}
+        self._document: _Element | None = None
+        self._names: dict[str, str] = {}
+        self._related: dict[str, int] | None = None
+        self._changed_nodes: set[str] = set()
+        self._changed: set[tuple[str, str]] = set()
+        self._reconfigured = self._regrouped = True
+        self._reread = False
+
+    @property
+    def has_joined(self) -> bool:
+        return self._document is not None
+
+    def places(self, service: str, *, watched: bool) -> set[str]:
+        return self._sight.places(service, watched=watched)
+
+    def is_last(self) -> bool:
+        """Return whether no other member runs on."""
+        document, members = self._now().document, self._sight.members
+        others = members.present - {members.me}
+        return members.complete and all(self._is_leaving(each) or membership.is_off(document, each) for each in others)
+
+    def on_record(self, record: Mapping[str, Any]) -> None:
+        self._reasons.on_record(record)
+        at_ms = int(record["time_ms"])
+        match record["event"]:
+            case "action" if record["operation"] in ("stop", "demote"):
+                self._causes[record["resource"]] = record["cause"]
+            case "action_result" if record["ok"] and record["operation"] in ("stop", "start"):
+                self._causes.pop(record["resource"], None)
+            case "action_result" if not record["ok"]:
+                self._causes[record["resource"]] = record["cause"]
+            case "peer_late":
+                self._silent_ms[record["peer"]] = at_ms - record["silent_ms"]
+            case "peer_lost" | "remote_lost":
+                name = record.get("peer") or record["remote"]
+                silent_ms = self._silent_ms.pop(name, at_ms)
+                recent = 0 <= at_ms - silent_ms <= SILENT_DEADTIMES * self._deadtime_ms
+                self._losses.setdefault(name, Loss(name, silent_ms if recent else at_ms, record["cause"]))
+            case "view" if record["joined"] and not self._sight.members.quorate:
+                self._losses.clear()  # The others may have heard these nodes all the time.
+            case "cib_changed":
+                self._reconfigured = True
+                self._reread |= "status" in record["sections"]
+
+    def on_status(self, updates: Iterable[status.Update]) -> None:
+        for update in updates:
+            match update:
+                case status.Operation(node_id, name, resource, entry):
+                    # Most results are probes that find nothing.
+                    nothing = entry.get("interval") == "0" and entry.get("operation") == "monitor"
+                    if not (nothing and rc_of(entry) == NOT_RUNNING) or self._sight.has(name, resource.id):
+                        self._changed.add((node_id, resource.id))
+                case status.ForgetOperation() | status.ForgetResource():
+                    nodes = self._names if update.node_id is None else (update.node_id,)
+                    known = (each for each in nodes if self._sight.has(self._names.get(each, ""), update.resource_id))
+                    cancelled = isinstance(update, status.ForgetOperation)
+                    self._changed.update((each, update.resource_id) for each in (nodes if cancelled else known))
+                case status.History() | status.EraseNode():
+                    self._changed_nodes.add(update.node_id)
+                case status.Attributes():
+                    self._reconfigured |= update.replace or "maintenance" in update.values
+                case status.NodeState():
+                    self._regrouped = True
+
+    def on_time(self) -> None:
+        """Note that time has passed, in which a rule may have begun or ended a maintenance."""
+        self._reconfigured |= self._sight.services.scheduled
+
+    def look(self, now_ms: Callable[[], int]) -> Iterator[None]:
+        """Read what has changed, and judge the services that it concerns. Yield after each instance and service."""
+        sight, due = self._sight, set[str]()
+        before = sight.services, sight.members
+        while (now := self._now()).synced and self._has_unread(now):
+            self._read_s = now_ms() // 1000
+            yield from self._read(now, self._read_s, due)
+        if not self.has_joined:
+            return
+        self._witness.tick(now_ms())
+        for remote in due & sight.remotes:
+            due.update(map(service_of, sight.instances_on(remote)))
+            if sight.is_heard(remote):
+                self._losses.pop(remote, None)
+            elif sight.has_failed(remote):
+                self._losses.setdefault(remote, Loss(remote, now_ms()))
+        sight.members = self._members(now)
+        if before != (sight.services, sight.members):
+            due |= sight.services.primitives | self.recorded
+        for service in due:
+            self._judge(service)
+            yield
+
+    def _judge(self, service: str) -> None:
+        if self._sight.services.configured(service):
+            self.recorded.add(service)
+            self.news |= self._witness.see(service, self._sight.judge(service))
+        elif service in self.recorded:
+            self.recorded.discard(service)
+            self._sight.forget(service)
+            self._witness.delete(service)
+            self.news = True
+
+    def _has_unread(self, now: Situation) -> bool:
+        return bool(now.document is not self._document or self._reconfigured or self._changed_nodes or self._changed)
+
+    def _read(self, now: Situation, now_s: int, due: set[str]) -> Iterator[None]:
+        """Read the marked parts of the CIB. Add the services with a changed instance to `due`."""
+        if now.document is not self._document or self._reread:
+            self._document, self._reconfigured, self._reread = now.document, True, False
+            self._changed_nodes.update(self._names, (each.get("id", "") for each in reading.node_states(now.document)))
+        if self._reconfigured:
+            self._reconfigured, self._regrouped, self._related = False, True, None
+            self._sight.services, self._sight.remotes = services.read(now.document, now_s), now.remotes
+        for node, instance, history in self._marked(now):
+            if self._sight.note(node, instance, history):
+                due.add(service_of(instance))
+            yield
+
+    def _marked(self, now: Situation) -> Iterator[tuple[str, str, _Element | None]]:
+        nodes, instances, self._changed_nodes, self._changed = self._changed_nodes, self._changed, set(), set()
+        for node_id in nodes:
+            earlier, name = self._names.get(node_id, ""), status.node_name(now.document, node_id)
+            self._names[node_id] = name
+            histories = reading.histories_by_id(now.document, node_id)
+            found = {instance: each for instance, each in histories.items() if not is_plain_probe(each)}
+            gone = self._sight.instances_on(earlier).difference(found if earlier == name else ())
+            yield from ((earlier, instance, None) for instance in gone)
+            yield from ((name, instance, each) for instance, each in found.items())
+        for node_id, instance in instances:
+            if node_id not in self._names:
+                self._names[node_id] = status.node_name(now.document, node_id)
+            yield self._names[node_id], instance, now.history(node_id, instance)
+
+    def _members(self, now: Situation) -> Members:
+        before = self._sight.members
+        present = now.group if now.synced else now.group & before.present
+        if now.synced:
+            self._losses = {name: loss for name, loss in self._losses.items() if name not in present}
+        quorate = now.quorate and (now.synced or before.quorate)
+        found = replace(before, present=present, quorate=quorate, losses=dict(self._losses))
+        if not self._regrouped and present == before.present:
+            return found
+        self._regrouped = False
+        absent = membership.configured_nodes(now.document) - present
+        complete = all(membership.is_off(now.document, each) for each in absent)
+        return replace(found, complete=complete, fencing=properties.fencing_enabled(now.document))
+
+    def _explain(self, node: str, history: _Element | None) -> Why:
+        """Return why an instance has ended. Only the member that ran the operation knows the id of its cause."""
+        now = self._now()
+        if history is None:
+            fenced = self._sight.members.fencing and (node in now.remotes or membership.is_off(now.document, node))
+            if node in self._losses:
+                return Why(Kind.NODE, f"{node} was lost{' and fenced' if fenced else ''}", self._losses[node].cause)
+            return Why(Kind.NODE, f"{node} was fenced" if fenced else f"it did not run when {node} was back")
+        instance = history.get("id", "")
+        own = node == self._sight.members.me or node in now.remotes
+        cause = self._causes.get(instance, "") if own else ""
+        if role_of(history) is Role.FAILED:
+            return Why(Kind.FAILURE, _failure(instance, history), cause)
+        if is_plain_probe(history):
+            return Why(Kind.OTHER, f"a probe found it stopped on {node}")
+        if not now.quorate:
+            return Why(Kind.NODE, f"{node} had no quorum", cause)
+        if self._is_leaving(node):
+            return Why(Kind.CHANGE, f"{node} was shut down", cause)
+        # A keeper withdraws the score of a failed primary at once. The demotion often comes before any monitor fails.
+        if self._attributes(node).get(CONDITION.format(service_of(instance))) == Condition.FAILED:
+            return Why(Kind.FAILURE, f"its server failed on {node}", cause)
+        why = self._reasons.of_stop(node, cause)
+        # One transition may handle several events, and its actions carry the cause of only one of them.
+        if (failed := self._reasons.failed_resource(cause)) and not self._are_related(failed, instance):
+            why = Why(Kind.OTHER, f"the cluster stopped it on {node}", cause)
+        if truthy(self._attributes(node).get("standby")):
+            change = f": {why.text}" if cause.startswith("cib-") else ""
+            return Why(Kind.CHANGE, f"{node} was put on standby{change}", cause)
+        return why
+
+    def _are_related(self, one: str, other: str) -> bool:
+        if self._related is None:
+            self._related = related(self._now().document)
+        return (
+            self._related.get(service_of(one), -1) == self._related.get(service_of(other)) or one in self._now().remotes
+        )
+
+    def _is_leaving(self, node: str) -> bool:
+        return self._attributes(node).get("shutdown", "0") != "0"
+
+    def _attributes(self, node: str) -> dict[str, str]:
+        document = self._now().document
+        node_id = next((each for each, name in self._names.items() if name == node), node)
+        permanent = status.permanent_attributes(document, node_id, self._read_s)
+        return permanent | status.transient_attributes(document, node_id)
+
+
+def _failure(instance: str, history: _Element) -> str:
+    """Return the last failure of a history in the words of the event log."""
+    entry = max(reversed(sorted_entries(history)), key=lambda each: each.failed)
+    fields = {"operation": entry.operation, "interval_ms": entry.interval_ms, "rc": entry.rc, "status": entry.status}
+    said = {"text": entry.xml.get("exit-reason"), "exec_ms": entry.xml.get("exec-time")}
+    return words.sentence({"event": "action_result", "resource": instance, "ok": False, **fields, **said})

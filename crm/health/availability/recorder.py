@@ -1,0 +1,109 @@
+"""Turns what one member sees, moment by moment, into pieces of the availability record.
+
+Theory of operation. A sighting lasts until the next one, but only while the member itself is awake. The loss of a node
+is noticed late, so its doubt begins at the node's last heartbeat. If the service then turns out to be down, it has
+been down since that heartbeat.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from crm.health.availability.from_events import Kind, State, Why
+from crm.health.availability.record import NO_REASON, Evidence, Piece
+
+MAX_PAUSE_MS: Final = 8000
+"""A longer time between two ticks has no evidence: the process stood still, or the clock was set."""
+
+
+class Loss(NamedTuple):
+    """A lost node, the time of its last heartbeat, and the id for `crm events --cause`."""
+
+    node: str
+    since_ms: int
+    cause: str = ""
+
+
+class Sighting(NamedTuple):
+    """What a member knows about a service now. `loss`: that of the node on which it ran."""
+
+    evidence: Evidence
+    why: Why = NO_REASON
+    loss: Loss | None = None
+
+
+Listener = Callable[[str, Sighting], None]
+"""Callback for each new sighting of a service."""
+
+
+class PieceRecorder:
+    """Collects the pieces of one member. `tick` tells it the time, before each group of other calls."""
+
+    def __init__(self, now_ms: int, seen: Listener | None = None) -> None:
+        self._seen = seen
+        self._now_ms = now_ms
+        self._open: dict[str, tuple[int, Sighting]] = {}
+        self._losses: dict[str, Loss] = {}
+        self._closed: list[Piece] = []
+
+    def tick(self, now_ms: int) -> None:
+        if not 0 <= now_ms - self._now_ms <= MAX_PAUSE_MS:
+            self._close_all(now_ms)
+            self._losses.clear()
+        self._now_ms = now_ms
+
+    def see(self, service: str, sighting: Sighting) -> bool:
+        """Take note of a sighting. Return whether it is news."""
+        if service in self._open and self._open[service][1] == sighting:
+            return False
+        if self._seen is not None:
+            self._seen(service, sighting)
+        self._close(service)
+        self._open[service] = self._now_ms, sighting
+        evidence, why, loss = sighting
+        if loss is not None:
+            self._add(service, loss.since_ms, Evidence.UNWATCHED, why)
+            self._losses[service] = loss
+        if evidence is not Evidence.UNWATCHED:
+            loss = self._losses.pop(service, None)
+            if loss is not None and evidence.state is State.DOWN:
+                text = why.text if why.kind is Kind.NODE else f"{loss.node} was lost"
+                self._add(service, loss.since_ms, Evidence.INFERRED_DOWN, Why(Kind.NODE, text, loss.cause))
+        return True
+
+    def delete(self, service: str) -> None:
+        """End the record of a service that is not configured any more."""
+        self._close(service)
+        self._losses.pop(service, None)
+        if self._seen is not None:
+            self._seen(service, Sighting(Evidence.DELETED))
+        self._closed.append(Piece(service, self._now_ms, self._now_ms + 1, Evidence.DELETED))
+
+    def add(self, pieces: Iterable[Piece]) -> None:
+        """Take pieces about the time before this member began to look."""
+        self._closed.extend(pieces)
+
+    def down(self) -> list[str]:
+        """Return the services that are down now."""
+        return [name for name, (_, sighting) in self._open.items() if sighting.evidence.state is State.DOWN]
+
+    def take(self) -> list[Piece]:
+        """Return the pieces since the last call."""
+        self._close_all(self._now_ms)
+        found, self._closed = self._closed, []
+        return found
+
+    def _close_all(self, again_ms: int) -> None:
+        for service, (_, sighting) in list(self._open.items()):
+            self._close(service)
+            self._open[service] = again_ms, sighting
+
+    def _close(self, service: str) -> None:
+        if service in self._open:
+            begin_ms, sighting = self._open.pop(service)
+            self._add(service, begin_ms, sighting.evidence, sighting.why)
+
+    def _add(self, service: str, begin_ms: int, evidence: Evidence, why: Why) -> None:
+        if begin_ms < self._now_ms:
+            self._closed.append(Piece(service, begin_ms, self._now_ms, evidence, why))

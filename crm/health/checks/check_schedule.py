@@ -1,0 +1,135 @@
+"""Decides when each check of a member is due, and keeps its last result.
+
+Theory of operation. A check is repeated after its period, which follows from its cost. It comes sooner when something
+has happened that it depends on. After new obstacles it is repeated with growing pauses, so that a repair shows soon and
+a lasting fault costs little. A check without a result changes nothing: its last result only grows old.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from agents.checks.check import Check, Result, Topic
+
+QUICK: Final = (Topic.ROOM, Topic.CLIENT, Topic.HOLDER)
+"""These start no process."""
+RARE: Final = (Topic.NODE, Topic.FENCING)
+"""These load much code, or ask devices."""
+INSPECTED: Final = tuple(each for each in Topic if each not in (*QUICK, *RARE))
+QUICK_IN_A_ROUND: Final = 15
+ROUNDS_OF_RARE: Final = 6
+LEAST_MS: Final = 1000
+LEAST_ROUND_MS: Final = 3000
+MISSED: Final = 3
+SPARE_MS: Final = 120_000
+"""A result is too old after `MISSED` periods and this time."""
+
+Key = tuple[str, str]
+
+
+@dataclass(slots=True, eq=False)
+class Entry:
+    """One check. `at_ms`: the time of its result, or of its beginning while it has none."""
+
+    check: Check
+    at_ms: int
+    due_ms: int
+    result: Result = field(default_factory=Result)
+    limit_ms: int = 0
+    """The age from which the result is unknown."""
+    is_checked: bool = False
+    is_running: bool = False
+    is_spoiled: bool = False
+    """Its resource was started or stopped while it ran."""
+    has_failed: bool = False
+    """Its last attempt had no result."""
+    begun_for: str = ""
+    occasion: str = ""
+    """The occasions of `CheckSchedule.repeat_for` at the beginning of its last attempt, and of the last one with a result."""
+    pause_ms: int = 0
+    suspected: frozenset[tuple[str, str, str]] = frozenset()
+    """The obstacles of the last attempt, whether they are confirmed or not."""
+
+
+class CheckSchedule:
+    def __init__(self) -> None:
+        self.round_ms = 0
+        self._occasion = ""
+        self.entries: dict[Key, Entry] = {}
+        self._of_resource: dict[str, list[Entry]] = {}
+
+    @property
+    def quick_ms(self) -> int:
+        return max(LEAST_MS, self.round_ms // QUICK_IN_A_ROUND)
+
+    def period_ms(self, kind: str) -> int:
+        if kind in QUICK:
+            return self.quick_ms
+        return max(LEAST_ROUND_MS, self.round_ms) * (ROUNDS_OF_RARE if kind in RARE else 1)
+
+    def _limit_ms(self, kind: str) -> int:
+        return MISSED * self.period_ms(kind) + SPARE_MS
+
+    def use(self, checks: Iterable[Check], round_ms: int, now_ms: int) -> None:
+        """Take the checks of a new configuration or membership. Those that have not changed keep their results."""
+        before, shortened = self.entries, round_ms < self.round_ms
+        self.round_ms, self.entries, self._of_resource = round_ms, {}, {}
+        for check in checks if round_ms else ():
+            entry = before.get(check.key)
+            if entry is None or entry.check != check:
+                entry = Entry(check, now_ms, now_ms + (round_ms if check.kind in RARE else 0))
+            elif shortened:
+                entry.due_ms = now_ms
+            # A result does not become unknown just because the rounds are shorter now.
+            entry.limit_ms = max(entry.limit_ms, self._limit_ms(check.kind))
+            entry.due_ms = min(entry.due_ms, now_ms + (0 if entry.result.obstacles else round_ms))
+            self.entries[check.key] = entry
+            for name in check.given.get("parts", (check.subject,)):
+                self._of_resource.setdefault(name, []).append(entry)
+
+    def repeat_for(self, occasion: str, now_ms: int) -> None:
+        """Repeat the inspections once for each occasion, because somebody waits for new results. "" is none."""
+        if occasion not in ("", self._occasion):
+            for entry in (each for each in self.entries.values() if each.check.kind in INSPECTED):
+                entry.due_ms = now_ms
+        self._occasion = occasion
+
+    def on_operation(self, resource: str, now_ms: int) -> None:
+        """Note that this member begins or ends a start or a stop."""
+        for entry in self._of_resource.get(resource, ()):
+            entry.is_spoiled = entry.is_running
+            entry.due_ms = min(entry.due_ms, now_ms + self.quick_ms)
+
+    def take(self, kinds: Collection[str], now_ms: int) -> list[Entry]:
+        """Return the checks to begin, oldest first. Those that are due soon come along, and share the process."""
+        waiting = [each for each in self.entries.values() if each.check.kind in kinds and not each.is_running]
+        if not any(each.due_ms <= now_ms for each in waiting):
+            return []
+        found = [each for each in waiting if each.due_ms <= now_ms + self.period_ms(each.check.kind) // 2]
+        for each in found:
+            each.is_running, each.is_spoiled, each.due_ms = True, False, now_ms + self.period_ms(each.check.kind)
+            each.begun_for = self._occasion
+        return sorted(found, key=lambda each: each.at_ms)
+
+    def on_result(self, entry: Entry, result: Result | None, now_ms: int) -> None:
+        """End a check. `result`: None after a timeout or an error."""
+        address = self.entries.get((Topic.ADDRESS, entry.check.subject))
+        if address and entry.check.kind == Topic.CLIENT and result is None and not entry.has_failed:
+            address.due_ms = now_ms  # The fault may be this member's own cable.
+        entry.is_running, entry.has_failed = False, result is None
+        if result is None or entry.is_spoiled:
+            return
+        entry.occasion = entry.begun_for
+        found = frozenset((each.code, each.thing, each.about) for each in result.obstacles)
+        is_new, entry.suspected = not found <= entry.suspected, found
+        if found:
+            entry.pause_ms = self.quick_ms if is_new else min(2 * entry.pause_ms, max(self.round_ms, LEAST_ROUND_MS))
+            entry.due_ms = min(entry.due_ms, now_ms + entry.pause_ms)
+        if not (is_new and entry.check.kind == Topic.FENCING):  # A busy device may fail once.
+            entry.result, entry.at_ms, entry.is_checked = result, now_ms, True
+            entry.limit_ms = self._limit_ms(entry.check.kind)
+
+    def results_of(self, subject: str) -> Iterator[Result]:
+        return (self.entries[kind, subject].result for kind in INSPECTED if (kind, subject) in self.entries)

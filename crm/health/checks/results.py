@@ -1,0 +1,271 @@
+"""Reads the results of the members' checks (`crm.health.checks`), for the status and the rehearsal alike.
+
+Theory of operation. A result counts while it is young, its node is online, and the cluster relies on that node for that
+resource. Facts that must be equal are compared here, among the results that count.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
+
+from agents.checks import node_comparison
+from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
+from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_apart
+from agents.common.known_agents import VOLUME
+from crm.cib import claims
+from crm.cib.settings import Reader
+from crm.policy import service_parts
+from crm.policy.model import INFINITY, ClusterState, Primitive
+
+if TYPE_CHECKING:
+    from crm.policy.constraints.read import Constraints
+    from crm.policy.hosts import Hosts
+
+_PREVENT_A_START: Final = frozenset(
+    (
+        *(Unmet.PATH_MISSING, Unmet.PATH_UNUSABLE, Unmet.SOFTWARE_MISSING, Unmet.ACCOUNT_MISSING),
+        *(Unmet.UNIT_UNUSABLE, Unmet.HOST_UNFIT, Unmet.PORT_TAKEN, Unmet.NO_NETWORK, Unmet.TEST_FAILED),
+        Unmet.PORT_CLOSED,
+    )
+)
+_OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH)
+
+
+@dataclass(frozen=True, slots=True)
+class Checked:
+    """One check of one node. `state`: pending, met, unmet, unknown (too old), or idle (a client without a question)."""
+
+    node: str
+    kind: str
+    subject: str
+    age_s: int
+    state: str
+    answered: tuple[str, ...] = ()
+
+    @property
+    def has_result(self) -> bool:
+        return self.state not in ("pending", "unknown")
+
+    @property
+    def lacks_room(self) -> bool:
+        return self.kind == Topic.ROOM and self.state == "unmet"
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """An obstacle that counts. `bars_takeover`: its node does not run the resource, and could not start it."""
+
+    check: Checked
+    obstacle: HostProblem
+    bars_takeover: bool = False
+    is_accepted: bool = False
+    """Whether the meta-attribute `accepted-conditions` names it."""
+
+
+class Results:
+    """`about`: the answer of the API's `crm.health.status`."""
+
+    def __init__(self, state: ClusterState, about: Mapping[str, Any]) -> None:
+        self._state = state
+        online = {node.name for node in state.nodes if node.online and not node.unclean}
+        rows = ((node, row) for node, each in (about.get("conditions") or {}).items() if node in online for row in each)
+        self._results = {_checked(node, row): Result.of(row) for node, row in rows}
+        self.checks = tuple(self._results)
+
+    def overdue(self) -> list[Checked]:
+        return [each for each in self.checks if each.state == "unknown" and self._is_relied_on(each)]
+
+    def services_of(self, names: Sequence[str]) -> list[str]:
+        """Return the whole services of some checked primitives, each once."""
+        owners, tops = service_parts.owners(self._state.cib), (self._instances[each][0].outermost.id for each in names)
+        return list(dict.fromkeys(owners.get(top, top) for top in tops))
+
+    def is_known(self, subject: str, node: str) -> bool:
+        """Return whether all checks of a primitive on a node have results that count."""
+        own = [
+            each for each in self.checks if (each.subject, each.node) == (subject, node) and each.kind != Topic.CLIENT
+        ]
+        return bool(own) and all(each.has_result and self._is_relied_on(each) for each in own)
+
+    def names(self, check: Checked, thing: str) -> bool:
+        """Return whether a check has an obstacle about something, and it does not count."""
+        return any(
+            thing in (each.thing, each.path) for each in self._results[check].obstacles
+        ) and not self._is_relied_on(check)
+
+    def found(self) -> Iterator[Found]:
+        return (each for each in self.with_accepted() if not each.is_accepted)
+
+    def with_accepted(self) -> Iterator[Found]:
+        alike: dict[tuple[str, str], list[Checked]] = {}
+        for check in (each for each in self.checks if each.state in ("met", "unmet")):
+            alike.setdefault((check.kind, check.subject), []).append(check)
+        told: dict[tuple[str, str, str, str], str] = {}
+        for checks in (alike[key] for key in sorted(alike)):
+            if any(self._obstacles(checks)):  # Only then are the constraints worth reading.
+                counted = list(filter(self._is_relied_on, checks))
+                for check, each in self._obstacles(counted):
+                    if self._counts(check, each) and not self._is_repeated(check, each, told):
+                        spare = bool(check.subject) and not self._runs(check.subject, check.node)
+                        yield Found(
+                            check,
+                            each,
+                            spare and each.code in _PREVENT_A_START,
+                            each.code in self._accepted(check.subject),
+                        )
+
+    def _is_repeated(self, check: Checked, obstacle: HostProblem, told: dict[tuple[str, str, str, str], str]) -> bool:
+        """Return whether another unit of the same service has reported this file. `told` remembers that."""
+        if obstacle.code not in _OF_THE_SERVICE or not obstacle.path:
+            return False
+        key = self._instances[check.subject][0].outermost.id, obstacle.code, obstacle.node, obstacle.path
+        return told.setdefault(key, check.subject) != check.subject
+
+    def _obstacles(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, HostProblem]]:
+        files = {each.node: self._results[each].files for each in checks}
+        for check in checks:
+            own = self._results[check].obstacles
+            absent = sorted({*node_comparison.absent_files(files, check.node)} - {each.path for each in own})
+            for each in (*told_apart(own), *(missing(check.subject, "file", path) for path in absent)):
+                node = each.about if each.code is Unmet.PORT_CLOSED else check.node  # No node can try its own firewall.
+                yield replace(check, node=node), each.on(node)
+        if len(checks) > 1:
+            oldest = replace(max(checks, key=lambda each: each.age_s), node="")
+            yield from ((oldest, each) for each in _differences({each.node: self._results[each] for each in checks}))
+        yield from self._left_behind(checks)
+
+    def _left_behind(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, HostProblem]]:
+        """Yield the state that does not follow. It has no node, because it is the same fault after a move."""
+        results = {each: self._results[each] for each in checks}
+        for path in sorted({path for each in results.values() for path in each.written}):
+            writers = [each for each, result in results.items() if path in result.written]
+            contents = [
+                each.contents.get(path, node_comparison.ABSENT)
+                for each in results.values()
+                if each.settings_since_s is not None
+            ]
+            if all(path in results[each].contents for each in writers) and not node_comparison.have_other_files(
+                contents
+            ):
+                continue
+            name, nodes = writers[0].subject, [each.node for each in writers]
+            # After a move, only a person knows whose files count.
+            source = ("--source", nodes[0]) if len(nodes) == 1 and self._runs(name, nodes[0]) else ()
+            command = self._following(self._instances[name][0].outermost.id, path, source)
+            cause = f"it has state in {path} on {' and '.join(nodes)}, which does not follow it to another node"
+            yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, "to let it follow", command, path)
+
+    def _following(self, service: str, path: str, source: Sequence[str]) -> str:
+        """Return the command that lets a place follow. The proposal puts a folder onto the service's volume."""
+        cib = self._state.cib
+        own = (service_parts.tops(cib)[name] for name in service_parts.outside(cib, [service]))
+        has_volume = any(each.tag == "primitive" and claims.uses(Reader(cib), each, VOLUME) for each in own)
+        return shlex.join(
+            ("crm", "protect", service, *(["--as-proposed"] if has_volume else ["--folder", path, *source]))
+        )
+
+    def _accepted(self, name: str) -> list[str]:
+        return names_in(self._instances[name][0].meta.get("accepted-conditions", "")) if name else []
+
+    def _counts(self, check: Checked, obstacle: HostProblem) -> bool:
+        name = check.subject
+        if not name:
+            return True
+        if obstacle.code is Unmet.NO_ANSWER:
+            own = (found for each, found in self._results.items() if (each.node, each.subject) == (check.node, name))
+            return self._runs(name, obstacle.about) and not any(map(lacks_network, own))
+        if obstacle.code is Unmet.PORT_CLOSED:
+            spare = self._state.nodes_by_name.get(check.node.lower())
+            is_up = spare is not None and spare.online and not (spare.unclean or spare.maintenance)
+            return is_up and self.may_run(name, check.node) and not self._runs(name, check.node)
+        if obstacle.code is Unmet.PORT_TAKEN:
+            return not self._runs(name, check.node)
+        if obstacle.code in (Unmet.NOT_SHARED, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):
+            return sum(self.may_run(name, node.name) for node in self._state.nodes) > 1
+        return not obstacle.about or self.may_run(name, obstacle.about)
+
+    def _is_relied_on(self, check: Checked) -> bool:
+        if not check.subject:
+            return True
+        alike = self._instances.get(check.subject)
+        if not alike or alike[0].meta.get("target-role", "").lower() == "stopped":
+            return False
+        if all(each.maintenance for each in alike):
+            return False
+        is_worked_on = self._state.nodes_by_name[check.node.lower()].maintenance
+        return check.kind == Topic.CLIENT or (not is_worked_on and self.may_run(check.subject, check.node))
+
+    def _runs(self, name: str, node: str) -> bool:
+        return any(place.name == node for each in self._instances[name] for place in each.active_nodes)
+
+    def may_run(self, name: str, node: str) -> bool:
+        needed = self._with_primaries(self._instances[name][0])
+        return self._runs(name, node) or all(self._hosts.of(each.config_id, [node]) for each in needed)
+
+    def _with_primaries(self, rsc: Primitive) -> list[Primitive]:
+        """Return a primitive and those beside which it must run. An address needs no node that its database avoids."""
+        found = [rsc]
+        for each in found:
+            for tie in self._constraints.colocations:
+                if tie.score >= INFINITY and tie.dependent.outermost is each.outermost:
+                    found += [leaf for leaf in tie.primary.leaves()[:1] if leaf not in found]
+        return found
+
+    @cached_property
+    def _constraints(self) -> Constraints:
+        from crm.policy.constraints.read import read_constraints
+
+        return read_constraints(self._state)
+
+    @cached_property
+    def _hosts(self) -> Hosts:
+        from crm.policy.hosts import Hosts  # Most statuses do not need the constraints.
+
+        return Hosts(self._state.cib)
+
+    @cached_property
+    def _instances(self) -> dict[str, list[Primitive]]:
+        found: dict[str, list[Primitive]] = {}
+        for rsc in self._state.all_resources:
+            if isinstance(rsc, Primitive) and not rsc.removed:
+                found.setdefault(rsc.config_id, []).append(rsc)
+        return found
+
+
+def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
+    """Yield what differs between some nodes, each thing once."""
+    told = set()
+    for name, values in node_comparison.differences({node: each.shared for node, each in results.items()}):
+        told.add(name)
+        yield HostProblem(Unmet.NODES_DIFFER, f"{name} differs: {values}", "make it equal on all nodes", item=name)
+    files = {node: each.files for node, each in results.items()}
+    told.update(path for node in files for path in node_comparison.absent_files(files, node))
+    # Members of 0.4.0 tell only the files that a unit names, and not since when they differ.
+    found = {path: (list[str](), False) for path, _ in node_comparison.differences(files)}
+    scripts = {path for path in found if path.endswith(SCRIPTS)}  # With another one, a failover starts another release.
+    able = {node: each for node, each in results.items() if each.settings_since_s is not None}
+    marks, since_s = (
+        {node: each.settings for node, each in able.items()},
+        [each.settings_since_s or 0 for each in able.values()],
+    )
+    found |= {
+        path: (lacking, is_new)
+        for path, lacking, is_new in node_comparison.setting_differences(marks, since_s)
+        if path not in told
+    }
+    for path, (lacking, is_new) in found.items():
+        cause = f"{path} differs between the nodes" + (f": it is missing on {' and '.join(lacking)}" if lacking else "")
+        code = Unmet.NODES_DIFFER if is_new or path in scripts else Unmet.FILES_DIFFER
+        yield HostProblem(code, cause, "to compare", f"crm cluster diff {shlex.quote(path)}", path)
+
+
+def _checked(node: str, row: Mapping[str, Any]) -> Checked:
+    young = "unmet" if row["obstacles"] else "met" if row["checked"] else "pending"
+    if young == "met" and row["kind"] == Topic.CLIENT and not row["answered"]:
+        young = "idle"
+    state = "unknown" if row["age_s"] > row["limit_s"] else young
+    return Checked(node, row["kind"], row["subject"], row["age_s"], state, tuple(row["answered"]))

@@ -1,0 +1,9 @@
+"""Finds out whether a member can give its services their network, their disks and new processes (sans-I/O).
+
+| module | job |
+|---|---|
+| `requirements` | derives from the configuration what is to be probed |
+| `tracker` | schedules the probes, and turns their outcomes and the other members' proofs into faults |
+
+`crm.daemon.observers.node_health` runs the probes and publishes the faults. `crm.policy.unfit` decides what follows from them.
+"""

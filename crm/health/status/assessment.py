@@ -1,0 +1,65 @@
+"""Applies to findings what only the whole status knows: which are accepted, and which follow from a bad disk."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import PurePath
+
+from agents.checks.disk_space import FAILED
+from crm.admin.commands.findings import Unaccept
+from crm.cib.records.acceptances import FOREVER
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.remedy import Remedy, Step
+from crm.health.row import After, Heading, Level
+from crm.health.status.model import ClusterStatus
+from crm.health.status.services import owners
+
+
+def assessed(status: ClusterStatus, findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings with their acceptances and causes. A second call changes nothing."""
+    full = [each for each in status.found if each.code is Code.DISK_FULL]
+    dead = (each for each in status.found if each.code is Code.NODE_UNFIT and each.row.heading is Heading.DISKS)
+    disks = [each for each in (*full, *dead) if not _accepted(status, each).accepted]
+    found = [_accepted(status, each) for each in findings]
+    return list(_after_disks(status, disks, found)) if disks else found
+
+
+def _accepted(status: ClusterStatus, finding: Finding) -> Finding:
+    if not (status.acceptances and finding.is_acceptable and (end := status.acceptances.get(finding.id))):
+        return finding
+    return finding.accept("for good" if end == FOREVER else f"until {end}", Step("To undo that", Unaccept(finding.id)))
+
+
+def _after_disks(status: ClusterStatus, disks: Sequence[Finding], findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the findings. Those that a disk explains get its remedy, because their own would mislead."""
+    service_of = owners(status)
+    # The service "" is the cluster, with its own files.
+    stored = {(each.node, service_of.get(each.subject, "")) for each in status.checks if each.lacks_room}
+    for each in findings:
+        near = (disk for disk in disks if _can_cause(disk, each))
+        service = service_of.get(each.subject, "")
+        # A disk that hangs gives the checks of room no result.
+        disk = next((one for one in near if (one.node, service) in stored or _is_dead_beside(one, each)), None)
+        is_effect = After.DISK in each.row.after
+        if each.code is Code.DISK_FULL and each.condition == FAILED:  # The check of room has met the same fault.
+            disk, is_effect = next((one for one in disks if _is_dead_beside(one, each)), None), True
+        if disk is None or not is_effect or each.severity is Level.NOTICE:
+            yield each
+        else:
+            first = Step(f"The disk of {disk.item} on {disk.node} is the likely cause.")
+            yield replace(each, explained_by=disk.id, remedy=Remedy(first, disk.remedy))
+
+
+def _is_dead_beside(disk: Finding, finding: Finding) -> bool:
+    return disk.code is Code.NODE_UNFIT and disk.node in (finding.node, finding.subject, finding.item)
+
+
+def _can_cause(disk: Finding, finding: Finding) -> bool:
+    """Return False for a fault on another node, and for a lack of something that this disk cannot have taken away."""
+    if finding.node not in ("", disk.node):
+        return False
+    if finding.row.heading is Heading.FAILOVER and finding.item:
+        return disk.condition == FAILED and PurePath(finding.item).is_relative_to(disk.item)
+    return True

@@ -1,0 +1,151 @@
+"""Translates the node attributes of `ocf:vigil:Folders` into findings and remedies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from agents.common.formats import mirror_attributes
+from agents.common.formats.mirror_attributes import Condition, Loss
+from crm.admin.commands.findings import Accept
+from crm.admin.commands.switchover import Switchover
+from crm.cib import claims
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.remedy import Remedy, Step
+from crm.health.status.copy_findings import finding
+from crm.policy.model import ClusterState, Node
+from crm.policy.replicas import copies, folders, lifetime, records
+from crm.policy.replicas.copies import Copies
+from crm.policy.replicas.keepers import record_of
+
+_CORRECT: Final = Step("Correct that. The files are tried again by themselves.")
+"""It does not advise --exclude, because any such file may be a part of a store."""
+
+
+def warnings(data: Copies) -> Iterator[Finding]:
+    if data.agent != records.FOLDERS:
+        return
+    if reason := without_source(data):
+        yield finding(data, Code.REPLICA_BEHIND, reason, choice(data), condition="no-source")
+    yield from _stores(data)
+    primary = next((node.name for node in data.primaries), "NODE")
+    for node in data.running:
+        names = (
+            mirror_attributes.ASIDE,
+            mirror_attributes.WITHHELD,
+            mirror_attributes.TROUBLE,
+            mirror_attributes.RELOAD,
+        )
+        aside, withheld, trouble, reload = (node.attributes.get(each.format(data.name)) for each in names)
+        if aside:
+            reason = f"{node.name} had files that the primary lacks, or other versions. They are kept in {aside}"
+            for path in aside.split(", "):
+                yield finding(data, Code.DATA_KEPT_ASIDE, reason, _deciding(data, node.name), node=node.name, item=path)
+        if withheld:
+            remedy = Remedy(
+                Step("To get them back", Switchover(data.clone.id, node.name)),
+                Step("To accept the loss", _choose(data, primary)),
+            )
+            for path in withheld.split(", "):
+                reason = f"{path} is gone on {primary}. {node.name} keeps its files"
+                yield finding(data, Code.FOLDER_EMPTIED, reason, remedy, node=node.name, item=path)
+        if trouble:
+            role = "primary" if node in data.primaries else "spare"
+            yield finding(
+                data,
+                Code.FILES_NOT_COPIED,
+                f"{node.name} {trouble}",
+                next(
+                    (_move(data, each) for each in folders.stores(data.name, data.running) if each in trouble), _CORRECT
+                ),
+                node=node.name,
+                condition=role,
+            )
+        if reload:
+            remedy = Step("Correct the changed file. That reloads the service again.")
+            yield finding(
+                data, Code.RELOAD_FAILED, f"the reload on {node.name} has failed: {reload}", remedy, node=node.name
+            )
+
+
+def _stores(data: Copies) -> Iterator[Finding]:
+    """Yield findings without a node, so that an acceptance outlasts a failover."""
+    for path in folders.stores(data.name, data.running):
+        reason = f"{path} is a store that is rewritten in place. {mirror_attributes.STORE_RISK}"
+        found = finding(data, Code.STORE_IN_MIRROR, reason, _move(data, path), item=path)
+        yield replace(found, remedy=Remedy(_move(data, path), Step("To accept the risk", Accept(found.id))))
+
+
+def _move(data: Copies, store: str) -> Step:
+    roots, units = (claims.words(data.parameters.get(each, "")) for each in ("paths", "units"))
+    return Step("Move the store out of the mirrored folder, to DRBD", mirror_attributes.move_of(store, roots, units))
+
+
+def losses(state: ClusterState) -> dict[str, Loss]:
+    """Return what the last failover may have lost, by the ids of the service and of its mirror."""
+    found = {}
+    for data in (each for each in copies.read(state) if each.agent == records.FOLDERS):
+        for loss in filter(None, (folders.loss(data.name, node) for node in data.primaries)):
+            found[_service(data)] = found[data.clone.id] = loss
+    return found
+
+
+def remedy_for(data: Copies, node: Node) -> Step:
+    """Return what helps a spare that is behind."""
+    match folders.condition(data.name, node):
+        case Condition.FULL:
+            return Step(f"Make room on {node.name}. It catches up by itself.")
+        case Condition.UNWRITABLE:
+            return Step(f"Repair that file system on {node.name}, or mount it for writing. It catches up by itself.")
+        case Condition.UNMOUNTED:
+            text = f"Mount it on {node.name}. If it is gone for good, also from /etc/fstab"
+            return Step(text, _choose(data, data.primaries[0].name))
+        case Condition.IN_USE:
+            return Step(
+                f"What {node.name} writes will be set aside. To go on with its files instead", _choose(data, node.name)
+            )
+    if difference := folders.difference(data.name, node):
+        return Step(f"{node.name} {difference}. Another finding has the cause.")
+    port = data.parameters.get("port", mirror_attributes.PORT)
+    return Step(f"check that {node.name} reaches TCP port {port} of the primary.", condition="If it does not catch up")
+
+
+def without_source(data: Copies) -> str:
+    """Return why no running copy may serve; "" if one may."""
+    hopeful = (None, Condition.CHECKING, Condition.ENTITLED)
+    if data.primaries or not data.running or any(folders.condition(data.name, n) in hopeful for n in data.running):
+        return ""
+    reasons = "; ".join(f"{node.name} {data.on(node).text}" for node in data.running)
+    differences = (node.attributes.get(mirror_attributes.DIFFERENCES.format(data.name)) for node in data.running)
+    return ". ".join((f"no copy may serve: {reasons}", *dict.fromkeys(filter(None, differences)), _last_primary(data)))
+
+
+def _last_primary(data: Copies) -> str:
+    if doubt := lifetime.doubt(data.state.cib, data.name):
+        return doubt.rstrip(". ")
+    record = record_of(data.state, data.name)
+    return f"{record.primary} was the last primary" if record else "None is chosen"
+
+
+def choice(data: Copies) -> Step:
+    text = "Bring the newest copy back. Or choose one: the command shows the differences first, and they are set aside"
+    return Step(text, _choose(data, "NODE"))
+
+
+def _deciding(data: Copies, node: str) -> Remedy:
+    service = _service(data)
+    return Remedy(
+        Step("To see them", f"crm files list {service}"),
+        Step("To put them back", f"crm files restore {service} --aside --node {node}"),
+        Step("To delete them", f"crm files discard {service} --aside --node {node}") if data.primaries else "",
+    )
+
+
+def _choose(data: Copies, node: str) -> str:
+    return f"crm protect {_service(data)} --source {node}"
+
+
+def _service(data: Copies) -> str:
+    return folders.service_of(data.state.cib, data.clone.id) or data.parameters.get("service", "SERVICE")

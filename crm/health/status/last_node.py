@@ -1,0 +1,61 @@
+"""Recognises the only node that has returned, and names the command that lets it serve."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from agents.common.formats.replication_record import CONDITION, Condition
+from crm.health.codes import Code
+from crm.health.finding import Finding
+from crm.health.remedy import Remedy, Step
+from crm.health.status.copy_findings import finding
+from crm.policy.model import ClusterState
+from crm.policy.reasons.words import listed
+from crm.policy.replicas import copies, records
+from crm.policy.replicas.copies import Copies
+
+COMMAND: Final = "crm cluster serve-alone"
+BEHIND: Final = (Condition.BEHIND, Condition.DISCONNECTED, Condition.UNCONFIRMED)
+"""The conditions of a sound copy that may lack rows of its last primary."""
+_NO_SOURCE: Final = "no-source"
+
+
+def absent(state: ClusterState, about: Mapping[str, Any]) -> list[str]:
+    """Return the other members if the node that answers sees none of them, else nothing."""
+    if len((about.get("view") or {}).get("members") or ()) != 1:
+        return []
+    return [node.name for node in state.nodes if node.name != about.get("node") and not node.is_remote]
+
+
+def recorded(state: ClusterState) -> list[Copies]:
+    """Return the databases and folders whose keepers wait for a person if the newest copy may be absent."""
+    return [data for data in copies.read(state) if data.agent in (*records.KEEPERS, records.FOLDERS)]
+
+
+def advised(
+    state: ClusterState, about: Mapping[str, Any], found: Sequence[Finding], *, quorate: bool
+) -> Iterator[Finding]:
+    """Yield the findings. Those for which a lone node waits get the command in their remedy."""
+    # Without its network this node would serve nobody, and the others probably run.
+    away = [] if about.get("own_network") else absent(state, about)
+    for each in (*found, *(_waiting_databases(state) if away and quorate else ())):
+        if away and (each.code is Code.NO_QUORUM or each.condition == _NO_SOURCE):
+            condition = f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
+            step = Step(
+                "one command starts all services here. It first says what they may lose", COMMAND, condition=condition
+            )
+            yield replace(each, remedy=Remedy(each.remedy, step))
+        else:
+            yield each
+
+
+def _waiting_databases(state: ClusterState) -> Iterator[Finding]:
+    """Yield a finding for each database whose only copy waits for an absent one. Folders have theirs."""
+    for data in recorded(state):
+        for node in data.running if data.agent in records.KEEPERS and not data.primaries else ():
+            if node.attributes.get(CONDITION.format(data.name)) in (Condition.UNINFORMED, *BEHIND):
+                reason = f"no copy may serve: {node.name} {data.on(node).text}"
+                remedy = Step("Bring the newest copy back.")
+                yield finding(data, Code.REPLICA_BEHIND, reason, remedy, condition=_NO_SOURCE)

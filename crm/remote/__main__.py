@@ -1,5 +1,0 @@
-import sys
-
-from crm.remote.command import main
-
-sys.exit(main())

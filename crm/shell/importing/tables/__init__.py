@@ -1,3 +1,0 @@
-"""Tables with the keywords of other cluster managers, one module for each. `crm.shell.importing.keywords` describes
-their format.
-"""

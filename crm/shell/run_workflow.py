@@ -1,0 +1,188 @@
+"""Lead through work on the nodes (`crm.workflows.driver`): review, preview, ask, plan again, perform, and print the report.
+
+No node changes before the edit has passed the review and the daemon's check, and the user has agreed to all costs.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from agents.common.secrecy import covered
+from crm.admin.commands.costs import Problem
+from crm.admin.editing import difference
+from crm.admin.editing.configuration import Configuration
+from crm.policy import service_parts
+from crm.shell import changes, for_programs
+from crm.shell.session import Done, ShellError
+from crm.workflows.driver import driver
+from crm.workflows.driver.plan import Report, Work
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
+    from crm.shell.shell import Shell
+
+Planner = Callable[["Target", Configuration], Work]
+"""Asks the nodes, and changes the configuration to what it will be. It changes nothing else."""
+
+
+@dataclass
+class Dialog:
+    """The words of a command. Scripts rely on the output of released commands, so these override what differs."""
+
+    shell: Shell
+    heading: str = "Left to you:"
+    asks_about_edit: ClassVar[bool] = True
+    """False if the command's own question covers what the cluster does after the edit."""
+
+    def propose(self, work: Work) -> Planner | None:
+        """Print what was found. Return the plan of the offer, if a person takes it."""
+        shell, offer = self.shell, work.offer
+        for line in (*work.facts, *([f"Proposed command:  {offer.line}"] if offer else [])):
+            shell.warn(line)
+        if offer is None or shell.force or shell.preview or not _has_person():
+            return None
+        if (answer := shell.ask("Use the proposed command? With no, yours is carried out. [y/N] ")) is None:
+            raise ShellError("nothing was changed")
+        return offer.plan if answer.strip() in ("y", "yes") else None
+
+    def show(self, work: Work, *, changed: bool) -> None:
+        for line in (*work.steps, *(f"warning: {each}" for each in work.warnings)):
+            self.shell.warn(line)
+        for line in work.questions if self.shell.preview else () if changed else (f"{work.name}: unchanged",):
+            self.shell.say(line)
+
+    def ask(self, work: Work) -> None:
+        """Raise ShellError or Done unless the user agrees."""
+        if (cost := " ".join(work.questions)) and not self.shell.sure(f"{cost} Go on?", cost=cost):
+            raise ShellError("nothing was changed")
+        if work.doubt and _has_person() and not self.shell.sure(work.doubt):
+            raise ShellError("nothing was changed")
+
+    def tell(self, line: str) -> None:
+        self.shell.warn(line)
+
+    def report(self, report: Report) -> None:
+        left = (self.heading, *(f"  - {each}" for each in report.remaining)) if report.remaining else ()
+        for line in (*report.done, *left):
+            self.shell.say(line)
+
+
+def _has_person() -> bool:
+    # A script that was started from a terminal may collect the output. Nobody would see a question.
+    return sys.stdin.isatty() and sys.stdout.isatty()
+
+
+@dataclass(frozen=True, slots=True)
+class _Reviewed:
+    work: Work
+    configuration: Configuration
+    problems: tuple[Problem, ...]
+
+    @property
+    def changed(self) -> bool:
+        return self.configuration.changed or bool(self.work.steps)
+
+    @property
+    def difference(self) -> list[str]:
+        return difference.unified(self.configuration.base, self.configuration.root, ("now", "then"))[2:]
+
+
+def carry_out(dialog: Dialog, plan: Planner, *, as_json: bool = False) -> Work:
+    """Return the plan that was carried out. Raise ShellError if its proof fails, and Done after a preview."""
+    shell, report = dialog.shell, Report(())
+    with for_programs.only_json(as_json):
+        found, answers = _review(shell, plan), shell.answers
+        plan = dialog.propose(found.work) or plan
+        if shell.answers != answers:  # The nodes may have changed while the question was open.
+            found = _review(shell, plan, found.problems)
+        dialog.show(found.work, changed=found.changed)
+        if shell.preview:
+            _preview(dialog, found)
+        else:
+            found = _agree(dialog, plan, found)
+            report = _perform(dialog, found.work)
+            dialog.report(report)
+    if as_json:
+        _answer(found, report, preview=shell.preview)
+    if report.failures:
+        sys.stdout.flush()  # In a log, the error comes last.
+        raise ShellError(report.failures[0], report.failures[1:])
+    if shell.preview:
+        raise Done
+    return found.work
+
+
+def _review(shell: Shell, plan: Planner, judged: Collection[Problem] = ()) -> _Reviewed:
+    session = shell.live
+    if shell.pending is not None and shell.pending.changed:
+        raise ShellError("this changes the nodes at once; first commit your edits")
+    configuration = Configuration(session.query_cib())
+    work = plan(session, configuration)
+    problems = tuple(each for each in changes.problems_of(shell, configuration) if each.code not in work.settled)
+    changes.judge(shell, [each for each in problems if each not in judged], force=shell.force)
+    driver.check_commit(session, configuration.base, configuration.root)
+    return _Reviewed(work, configuration, problems)
+
+
+def _preview(dialog: Dialog, found: _Reviewed) -> None:
+    for line in found.difference:
+        dialog.shell.say(line)
+    if found.work.edit:
+        with suppress(Done):
+            _consent(dialog, found)
+
+
+def _agree(dialog: Dialog, plan: Planner, found: _Reviewed) -> _Reviewed:
+    """Ask the user, and return the plan to carry out. The nodes may change while a question is open."""
+    shell, answers = dialog.shell, dialog.shell.answers
+    dialog.ask(found.work)
+    _consent(dialog, found)
+    if shell.answers == answers:
+        return found
+    fresh = _review(shell, plan, found.problems)
+    if fresh.work.exceeds(found.work):
+        raise ShellError("the nodes have changed meanwhile; nothing was changed here. Repeat the command")
+    return fresh
+
+
+def _consent(dialog: Dialog, found: _Reviewed) -> None:
+    name, cib = found.work.name, found.configuration.base
+    # A member that is deleted belongs to no group in the cluster's plan.
+    tops = (each for each in cib.iterfind("configuration/resources/*") if each.get("id") == name)
+    members = (member.get("id", "") for top in tops for member in top.iter("primitive"))
+    planned = service_parts.outside(found.configuration.root, (name,))
+    with dialog.shell.forcing(not dialog.asks_about_edit):
+        changes.tell_plan(dialog.shell, found.configuration, named=(name, *members, *planned))
+
+
+def _perform(dialog: Dialog, work: Work) -> Report:
+    shell = dialog.shell
+    if work.steps and any(each.undo for each in work.actions):  # A killed command can print nothing.
+        shell.warn(f"If this is interrupted, repeat it:  {covered(work.line)}")
+    try:
+        return work.perform(shell.live, "crm", dialog.tell)
+    except ShellError as error:
+        raise ShellError(error.message, (*error.items, *getattr(error, "__notes__", ()))) from None
+    except KeyboardInterrupt as error:
+        shell.warn("Interrupted. " + "\n".join(getattr(error, "__notes__", ())))
+        raise
+
+
+def _answer(found: _Reviewed, report: Report, *, preview: bool) -> None:
+    work = found.work
+    for_programs.answer(
+        name=work.name,
+        preview=preview,
+        changed=found.changed,
+        good=None if preview else not report.failures,
+        steps=work.steps,
+        **({"found": work.facts, "proposal": work.offer and work.offer.line} if work.facts else {}),
+        questions=work.questions,
+        warnings=(*work.warnings, *(each.text for each in found.problems)),
+        difference=found.difference,
+        **asdict(report),
+    )

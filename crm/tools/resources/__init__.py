@@ -1,4 +1,0 @@
-"""The commands of `crm_resource`.
-
-Each module reads options, calls `crm.verbs`, and prints the result in Pacemaker's format.
-"""

@@ -1,0 +1,102 @@
+"""The plan of work on the nodes: actions, then one edit of the configuration, then a proof."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from crm.workflows.driver import driver
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.admin.editing.configuration import Configuration
+    from crm.admin.verbs.target import Target
+
+Tell = Callable[[str], object]
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """`client`: the author of commits. `tell` gets lines about the progress."""
+
+    target: Target
+    client: str
+    tell: Tell
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """Sentences about what has been achieved, what does not work, and what is left to the user."""
+
+    done: tuple[str, ...]
+    failures: tuple[str, ...] = ()
+    remaining: tuple[str, ...] = ()
+
+    def followed_by(self, other: Report) -> Report:
+        return Report(self.done + other.done, self.failures + other.failures, self.remaining + other.remaining)
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """Something that is done before the commit. `text` says it as an order, such as "Stop shop on n1"."""
+
+    text: str
+    run: Callable[[Run], object] = field(repr=False)
+    undo: Callable[[Run], object] | str = field(repr=False)
+    """What takes it back, or a sentence that says what stays and why. "" if nothing stays.
+
+    Both must also be right if `run` has failed half way.
+    """
+    owners: Callable[[_Element], Iterable[str]] | None = field(default=None, repr=False)
+    """Finds the resources of a CIB that manage what `undo` would change. With any of them, nothing is taken back."""
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """A command that does more than the typed one. `line` has no secrets. `plan` makes its work."""
+
+    line: str
+    plan: Callable[[Target, Configuration], Work] = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """`name`: what it is about. `line`: its command, which also goes on after an interruption."""
+
+    name: str
+    line: str = field(repr=False)
+    steps: tuple[str, ...] = ()
+    """What happens on the nodes, as sentences for the review."""
+    questions: tuple[str, ...] = ()
+    """Costs that the user has to accept."""
+    actions: tuple[Action, ...] = ()
+    edit: Callable[[_Element], object] | None = field(default=None, repr=False)
+    """Changes the CIB as it is after the actions. It may be called several times, each time with a copy."""
+    proof: Callable[[Run], Report] | None = field(default=None, repr=False)
+    warnings: tuple[str, ...] = ()
+    settled: frozenset[str] = frozenset()
+    """Codes of a review's problems that do not apply, because the plan has checked or removes their cause."""
+    text: str = field(default="", repr=False)
+    """The statements of a wizard."""
+    watch: str = ""
+    """The command for the time after the commit, if `line` cannot be repeated then."""
+    doubt: str = ""
+    """A question about the warnings, for a person at a terminal. A script goes on."""
+    facts: tuple[str, ...] = ()
+    """What the plan has found out, as sentences."""
+    offer: Offer | None = None
+    """A person at a terminal can take it instead. A script goes on."""
+
+    @property
+    def only_edits(self) -> bool:
+        return not self.actions and self.proof is None
+
+    def exceeds(self, agreed: Work) -> bool:
+        """Return whether this plan has a cost or an action that an earlier one lacked."""
+        known = {*agreed.questions, *(each.text for each in agreed.actions)}
+        return not known.issuperset((*self.questions, *(each.text for each in self.actions)))
+
+    def perform(self, target: Target, client: str, tell: Tell = lambda _: None) -> Report:
+        return driver.perform(self, Run(target, client, tell)) or Report(())

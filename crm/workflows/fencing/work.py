@@ -1,0 +1,152 @@
+"""The work of a set-up: prepare the machines, test them, commit, and report the time of a recovery."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from agents.common import secrecy
+from agents.common.ipc.errors import ApiError
+from crm.admin.commands.costs import Cost, Kind, sentences
+from crm.admin.commands.nodes import Fence
+from crm.admin.verbs import quorum
+from crm.admin.verbs.fence import fencing
+from crm.admin.verbs.lifecycle import settle
+from crm.admin.verbs.replicas import catching_up
+from crm.admin.verbs.target import read
+from crm.core.fencing.fence_methods import Kind as Means
+from crm.core.fencing.fence_methods import NodeReview
+from crm.forecast.review.command import review
+from crm.workflows.driver.plan import Action, Report, Run, Tell, Work
+from crm.workflows.fencing.plan import Plan, Trial
+from crm.workflows.fencing.planning import write
+from crm.workflows.fencing.ways import NotPossible, Request
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
+
+NEVER: Final = frozenset((Kind.DATA, Kind.QUORUM))
+"""No test is worth these costs."""
+GRAVE: Final = NEVER | {Kind.STRANDED}
+CALM_S: Final = 60.0
+"""Time for the cluster to get over one test before the next."""
+ANNOUNCED_S: Final = 20.0
+"""Time for the members to hear of each other's watchdogs."""
+
+
+def costs(target: Target, plan: Plan) -> tuple[Cost, ...]:
+    """Return what the tests would cost beyond a failover."""
+    return tuple(cost for each in plan.trials for cost in review(Fence(each.node), target).costs(GRAVE))
+
+
+def warning(target: Target, plan: Plan) -> str:
+    """Return what a person must know before the tests."""
+    nodes = [each.node for each in plan.trials]
+    devices = {each.get("id") for each in read(target).iterfind("configuration//primitive[@class='stonith']")}
+    running = sorted({name for node in nodes for name in fencing.affected(target, node)} - devices)
+    texts = [f"The test restarts {', then '.join(nodes)} as a power cut does."]
+    texts += [f"That interrupts {', '.join(running)}, at worst until the node is back."] if running else []
+    if any(each.parameters.keys() & {"ip", "hosts"} for each in plan.trials):
+        texts.append("If the devices are swapped, it hits another node, perhaps this one; then repeat the set-up.")
+    return " ".join(texts)
+
+
+def of(request: Request, plan: Plan, *, test: bool, accepted: Collection[Cost] = ()) -> Work:
+    """Return the work of a plan. Its proof fails unless each node can be fenced. `accepted`: the costs of the tests."""
+    refused = GRAVE - ({each.kind for each in accepted} - NEVER)
+    trials = (Action(f"Test {each.node}.", partial(_try, each, refused), "") for each in plan.trials if test)
+    return Work(
+        "fencing",
+        _line(request, test=test),
+        tuple(plan.changes),
+        tuple(each.text for each in accepted),
+        (*plan.steps, *trials),
+        partial(write, plan) if plan.statements else None,
+        partial(_prove, plan, test=test),
+        plan.warnings,
+    )
+
+
+def _line(request: Request, *, test: bool) -> str:
+    """Return the command without its secrets."""
+    options = (
+        *(("--user", request.user), ("--password-file", request.password and "FILE"), ("--disk", request.disk)),
+        *(("--arbiter", request.arbiter), ("--certificate", request.certificate and "FILE")),
+        ("--timeout", str(request.timeout_s or "")),
+        *(("--option", f"{name}={secrecy.shown(name, value)}") for name, value in request.options.items()),
+    )
+    words = (*map("=".join, request.places.items()), *(word for each in options if each[1] for word in each))
+    return shlex.join(("crm", "fencing", "setup", request.way.name, *words, "--test" if test else "--no-test"))
+
+
+def _prove(plan: Plan, run: Run, *, test: bool) -> Report:
+    report = Report(("Fencing is configured.",) if plan.statements else ()).followed_by(_report(run.target, plan))
+    here = plan.untestable
+    untested = [each.node for each in plan.trials if not test] + ([here] if here else [])
+    if test and untested:
+        text = f"{here} cannot watch its own test. On another node, type:  crm fencing test {here}"
+        return report.followed_by(Report((text,)))
+    text = f"only a test shows that this really ends {', '.join(sorted(untested))}. For that, add --test"
+    return report.followed_by(Report((), remaining=(text,) if plan.changes and untested else ()))
+
+
+def _try(trial: Trial, refused: frozenset[Kind], run: Run) -> None:
+    node, target, tell = trial.node, run.target, run.tell
+    settle(target)
+    if cost := catching_up.wait(lambda: sentences(review(Fence(node), target).costs(refused)), CALM_S, tell):
+        raise NotPossible(f"{node} was not tested, and the set-up has stopped", [cost])
+    tell(f"Testing {node} ...")
+    before, failed = _incarnation(target, node), f"the test of {node} has failed, so the set-up has stopped"
+    try:
+        target.call("fencing.trial", node=node, agent=trial.agent, parameters=dict(trial.parameters))
+    except ApiError as error:
+        raise NotPossible(failed, [error.message]) from None
+    tell(f"ok: {node} went down, and no other node.")
+    _await_return(target, node, tell)
+    if _incarnation(target, node) in (before, None):
+        raise NotPossible(
+            failed, [f"{node} was silent, but has not restarted. Does the device power its network switch?"]
+        )
+    tell(f"ok: {node} is back.")
+
+
+def _incarnation(target: Target, node: str) -> int | None:
+    members = (target.call("status")["view"] or {}).get("members", ())
+    return next((int(each["incarnation"]) for each in members if each["name"] == node), None)
+
+
+def _await_return(target: Target, node: str, tell: Tell) -> None:
+    def absent() -> str:
+        back = any(each["name"] == node and each["state"] == "online" for each in target.call("status")["nodes"])
+        return "" if back else f"{node} starts again. If it stays off, set its BIOS to start when the power returns."
+
+    if catching_up.wait(absent, fencing.RETURN_S, tell):
+        raise NotPossible(f"{node} has not come back. Start it, and repeat the set-up")
+
+
+def _report(target: Target, plan: Plan) -> Report:
+    def unannounced() -> str:
+        answer = quorum.messaging(target, "watchdog")
+        return ", ".join(name for name, ms in answer["peers"].items() if answer["own"].get("presumed_ms") and not ms)
+
+    if not all(each.agent for each in plan.trials):
+        catching_up.wait(unannounced, ANNOUNCED_S)
+    found = fencing.check(target)
+    wrong = (each.text for each in found.findings if each.severity == "error")
+    return Report(
+        tuple(recovery(node, plan.device_s if len(node.means) == 1 else None) for node in found.nodes if node.means),
+        () if found.good else ("fencing still has errors", *dict.fromkeys(wrong)),
+        tuple(each.text for each in found.findings if each.severity != "error"),
+    )
+
+
+def recovery(node: NodeReview, device_s: int | None) -> str:
+    """Return when the services of a lost node start elsewhere. `device_s`: how long its device usually needs."""
+    begin, longest = f"If {node.name} fails, its services start elsewhere after", f"{node.longest_ms / 1000:g} s"
+    if node.means[0].kind is Means.WATCHDOG:
+        return f"{begin} {longest}."
+    usual_s = ((node.spans[0].longest_ms or 0) + node.wait_ms) / 1000 + (device_s or 0)
+    unknown = "" if device_s else f" and the time that {node.means[0].devices[0]} needs"
+    return f"{begin} about {usual_s:g} s{unknown}. A slow device may take up to {longest}."

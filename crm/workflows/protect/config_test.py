@@ -1,0 +1,40 @@
+"""Writes the user's test of the settings, which is a meta-attribute of the whole service."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from crm.admin.verbs.lifecycle import resource_in
+from crm.cib import nvpairs
+from crm.cib.nvpairs import META
+from crm.cib.options import SETTINGS_TEST
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.admin.editing.configuration import Configuration
+    from crm.workflows.driver.plan import Work
+
+
+def added_to(work: Work, configuration: Configuration, test: str | None) -> Work:
+    """Return a plan that also sets the test. "" removes it, and None keeps it."""
+    if test is None:
+        return work
+
+    def write(cib: _Element) -> None:
+        service = resource_in(cib, work.name)
+        if test:
+            nvpairs.put(cib, service, META, SETTINGS_TEST, test)
+        else:
+            nvpairs.take(nvpairs.pairs(service, META, SETTINGS_TEST))
+
+    def edit(cib: _Element) -> None:
+        if work.edit:
+            work.edit(cib)
+        write(cib)
+
+    write(configuration.root)
+    option = shlex.join(("--test", test))
+    return replace(work, edit=edit, line=work.line if option in work.line else f"{work.line} {option}")

@@ -1,0 +1,94 @@
+"""Lets the nodes run the steps of `agents.services.units`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.secrecy import covered, values_in
+from agents.services.units.facts import Machine, Order, Unit
+from crm.cib import addresses
+from crm.cib.settings import Reader
+from crm.config.releases import too_old
+from crm.workflows.driver.plan import Action
+from crm.workflows.protect.service import staying
+from crm.workflows.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.admin.verbs.target import Target
+    from crm.policy.model import ClusterState
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """The answers of the members that are online, and the names of the others."""
+
+    machines: Mapping[str, Machine]
+    absent: tuple[str, ...] = ()
+
+    def of(self, unit: str) -> dict[str, Unit]:
+        return {node: each.units[unit] for node, each in self.machines.items()}
+
+    def running(self, unit: str) -> list[str]:
+        return [node for node, each in self.of(unit).items() if each.running]
+
+    @property
+    def with_address(self) -> list[str]:
+        return [node for node, each in self.machines.items() if each.address.here]
+
+    def only(self, nodes: Sequence[str]) -> Survey:
+        machines = {node: each for node, each in self.machines.items() if node in nodes}
+        return Survey(machines, tuple(node for node in self.absent if node in nodes))
+
+
+def survey(target: Target, state: ClusterState, units: Iterable[str], ip: str = "") -> Survey:
+    """Inspect all members. Raise ApiError if one that is online cannot answer."""
+    members, order = [node for node in state.nodes if not node.is_remote], Order(tuple(units), ip)
+    online = [node.name for node in members if node.online and not node.unclean]
+    machines = {node: Machine.of(_call(target, "application.inspect", node, "inspect", order)) for node in online}
+    return Survey(machines, tuple(node.name for node in members if node.name not in online))
+
+
+def ask(target: Target, node: str, checks: Iterable[str]) -> dict[str, str]:
+    """Run checks on a node. Return those that fail, with their reasons."""
+    found = {each: _call(target, "application.inspect", node, "ask", Order(checks=(each,)))[each] for each in checks}
+    return {check: covered(problem, values_in({"check": check})) for check, problem in found.items() if problem}
+
+
+def change(target: Target, node: str, step: str, order: Order) -> None:
+    _call(target, "application.prepare", node, step, order)
+
+
+def reserving(node: str, ip: str) -> Action:
+    """Return the action that gives a node the address, so that the cluster's probe finds it there."""
+
+    def owners(cib: _Element) -> list[str]:
+        settings, primitives = Reader(cib), cib.iterfind("configuration/resources//primitive")
+        return staying(cib, (each for each in primitives if ip in addresses.possible(settings, each)))
+
+    return Action(
+        f"Add the address {ip} on {node}.",
+        lambda run: change(run.target, node, "reserve", Order(ip=ip)),
+        lambda run: change(run.target, node, "cancel", Order(ip=ip)),
+        owners,
+    )
+
+
+def _call(target: Target, method: str, node: str, step: str, order: Order) -> Any:
+    lists = {"units": order.units, "stop": order.stop, "checks": order.checks}
+    return call(target, method, node, step=step, ip=order.ip, **{name: "\n".join(each) for name, each in lists.items()})
+
+
+def call(target: Target, method: str, node: str, /, **parameters: str) -> Any:
+    """Call a method for one node. Errors have its name."""
+    try:
+        return target.call(method, node=node, **parameters)
+    except ApiError as error:
+        if error.code == errors.UNKNOWN_METHOD:
+            raise WizardError(too_old(node)) from None
+        raise ApiError(error.code, f"{node}: {error.message}") from None

@@ -1,0 +1,304 @@
+"""Finds what an application has beside the units that a user names, and proposes the command that protects all of it.
+
+Theory of operation. Each node tells what it finds (`agents.services.units.discovery`). The node that runs the application
+decides, and the others show which of its files they lack. A proposal only adds to a wish. Without the user's consent,
+the wish is carried out as it was typed.
+
+Folders go onto the service's volume if it has one, or if they have a store. The plan of `--data` decides whether the
+nodes can have a volume. If they cannot, the mirror is proposed, with the reason.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from agents.checks import node_comparison
+from agents.checks.check import Topic
+from agents.common import known_agents
+from agents.common.formats import mirror_attributes
+from agents.common.ipc.errors import ApiError
+from agents.common.known_agents import Kind
+from agents.common.secrecy import covered
+from agents.runner.systemd.units import unit_name
+from agents.services.units.facts import Belongings, Place
+from agents.storage.mirror.scope import is_within
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.replicas import catching_up
+from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import read
+from crm.cib import claims
+from crm.cib.settings import Reader
+from crm.policy.reasons.words import listed
+from crm.workflows.driver.plan import Offer, Report, Run, Work
+from crm.workflows.protect import nodes, problems
+from crm.workflows.protect.data import adopt
+from crm.workflows.protect.data.request import DataRequest
+from crm.workflows.protect.data.resources import of_service
+from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.protect.service import allowed, services
+from crm.workflows.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.admin.verbs.target import Target
+
+_NO_DATA: Final = DataRequest()
+OPTION: Final = "--as-proposed"
+MAX_NAMED: Final = 6
+MAX_REASONS: Final = 2
+MAX_STEPS: Final = 3
+"""A companion can have companions of its own, up to this depth."""
+FIRST_CHECK_S: Final = 10
+
+Found = Mapping[str, Mapping[str, Belongings]]
+"""By node, and then by unit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Proposal:
+    """`facts`: what was found. `left`: what stays unprotected, also with the proposed wish."""
+
+    wish: ProtectRequest
+    facts: tuple[str, ...] = ()
+    left: tuple[str, ...] = ()
+    gaps: tuple[str, ...] = ()
+    """The folders and units that the typed wish leaves out."""
+    names_store: bool = False
+    places: tuple[Place, ...] = ()
+    """Those that `wish` adds as folders."""
+    data: DataRequest = _NO_DATA
+
+    @property
+    def line(self) -> str:
+        return covered(f"{self.wish.line} {shlex.join(self.data.words)}".rstrip())
+
+
+def plan(
+    target: Target,
+    configuration: Configuration,
+    wish: ProtectRequest,
+    data: DataRequest = _NO_DATA,
+    *,
+    accepted: bool = False,
+) -> Work:
+    """Plan `crm protect` for units. `accepted`: carry out the proposal, and not just the wish."""
+    try:
+        proposal = propose(target, configuration.base, wish, data.folders)
+    except (ApiError, WizardError) as error:
+        if accepted:
+            raise
+        unknown = f"Vigil could not look for state that does not follow: {getattr(error, 'message', error)}"
+        return _with(adopt.plan(target, configuration, wish, data), Proposal(wish, left=(unknown,)))
+    proposal, trial = _with_volume(target, configuration, wish, replace(proposal, data=data))
+    if accepted and trial:
+        work, configuration.root[:] = trial[0], list(trial[1].root)
+    else:
+        work = adopt.plan(target, configuration, proposal.wish if accepted else wish, data)
+    if accepted or not proposal.gaps:
+        facts = (*proposal.facts, f"The command is:  {covered(work.line)}") if proposal.gaps else proposal.facts
+        return replace(_with(work, proposal), facts=facts, doubt="" if proposal.names_store else work.doubt)
+    line = proposal.line
+    gap = f"{listed(proposal.gaps, MAX_NAMED)} will not follow. Repeat the command with {OPTION}, or type:  {line}"
+    work = _with(work, replace(proposal, left=(gap, *proposal.left)))
+    return replace(work, facts=proposal.facts, offer=Offer(line, partial(plan, wish=wish, data=data, accepted=True)))
+
+
+def _with_volume(
+    target: Target, configuration: Configuration, typed: ProtectRequest, proposal: Proposal
+) -> tuple[Proposal, tuple[Work, Configuration] | None]:
+    """Return the proposal with `--data` where that is due and possible, and then also its plan."""
+    cib, folders = configuration.base, [each.path for each in proposal.places if not each.is_file]
+    has_volume = any(of_service(cib, each.name) for each in services(cib) if typed.is_about(each))
+    if not folders or not (has_volume or proposal.data.folders or proposal.names_store):
+        return proposal, None
+    files, given = proposal.wish.folders, proposal.data
+    mirrored = tuple(each for each in files.added if each not in folders)
+    wish = replace(proposal.wish, folders=replace(files, added=mirrored, source=files.source if mirrored else ""))
+    outer = [each for each in given.folders if not _is_in(each, folders)]
+    trial = Configuration(cib, deepcopy(configuration.root))
+    try:
+        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source or typed.folders.source)
+        work = adopt.plan(target, trial, wish, data)
+    except WizardError as error:
+        why = "; ".join(map(str, error.problems[:MAX_REASONS])) or str(error)
+        return replace(proposal, facts=(*proposal.facts, f"--data would lose no flushed write, but {why}")), None
+    facts = tuple(each.removesuffix(f" {mirror_attributes.STORE_RISK}.") for each in proposal.facts)
+    return replace(proposal, wish=wish, data=data, facts=facts), (work, trial)
+
+
+def _with(work: Work, proposal: Proposal) -> Work:
+    if (prove := work.proof) is None:
+        return work
+
+    def proof(run: Run) -> Report:
+        found = prove(run)
+        catching_up.wait(partial(_unchecked, run.target, work.name), FIRST_CHECK_S)
+        return replace(found, remaining=tuple(dict.fromkeys((*proposal.left, *found.remaining))))
+
+    return replace(work, proof=proof)
+
+
+def _unchecked(target: Target, name: str) -> str:
+    """Return a node that has not yet noted the settings. An edit before that would count as part of the set-up."""
+    units = {
+        each.get("id")
+        for service in services(read(target))
+        if service.name == name
+        for each in service.units.values()
+        if each.get("class") == "systemd"
+    }
+    for node, rows in (target.call("status").get("conditions") or {}).items():
+        if rows and not units <= {each["subject"] for each in rows if each["kind"] == Topic.UNIT and each["checked"]}:
+            return str(node)
+    return ""
+
+
+def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequence[str] = ()) -> Proposal:
+    """Ask the nodes. `mounted`: the folders of a new volume. Raise ApiError or WizardError if a node cannot answer."""
+    known_services, state = services(cib), state_in(cib)
+    own = [each for each in known_services if wish.is_about(each)]
+    names = {unit_name(name) for each in own for name in (each.name, *each.members)}
+    taken = {unit for each in known_services for unit in each.units}
+    units = [unit for each in own for unit in each.units]
+    units += [each for each in wish.units if each not in units and each not in names]
+    online = [node.name for node in state.nodes if node.online and not node.unclean and not node.is_remote]
+    online = allowed(cib, own[0].name, online) if own and not wish.nodes else online
+    online = [each for each in online if each.lower() in map(str.lower, wish.nodes or (each,))]
+    if not (units and online) or any(each.is_cloned for each in own):
+        return Proposal(wish)
+    followed = [each for each in (*_followed(cib), *mounted) if each not in wish.folders.removed]
+    ask = partial(_ask, target, followed=followed)
+    found = {node: ask(node, units) for node in online}
+    home = max(found, key=lambda node: _claim(found[node]))
+    companions: list[str] = []
+    for _ in range(MAX_STEPS):
+        offered = dict.fromkeys(name for each in found[home].values() for name in each.companions)
+        new = [each for each in offered if each not in {*taken, *found[home]} and not known_agents.of_unit(each).wizard]
+        for node in online if new else ():
+            found[node] |= ask(node, new)
+        companions += (each for each in new if all(found[node][each].installed for node in online))
+    found = {node: {unit: each[unit] for unit in (*units, *companions)} for node, each in found.items()}
+    has_address = bool(wish.ip or any(each.addresses for each in own))
+    # With a resource's name, the units of the command must be those of the resource.
+    base = replace(wish, units=tuple(units)) if companions and own else wish
+    return judge(base, found, home, companions, has_address=has_address)
+
+
+def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[str], *, has_address: bool) -> Proposal:
+    """Return the proposal for the answers of the nodes."""
+    # If it runs on several nodes or on none, only the user knows whose files count.
+    here, alone = found[home], [node for node, each in found.items() if _runs(each)] == [home]
+    places = [
+        each for each in _wanted(found, home) if not _is_in(each.path, (*wish.folders.added, *wish.folders.removed))
+    ]
+    proposed = _with_places(replace(wish, units=(*wish.units, *companions)), places, home if alone else "")
+    facts = [f"State: {each.path} ({each.why})." for each in places]
+    stores = [store for each in places for store in each.stores]
+    facts += [f"Stores: {listed(stores, MAX_NAMED)}. {mirror_attributes.STORE_RISK}."] if stores else []
+    facts += [f"Companions: {', '.join(companions)}."] if companions else []
+    facts += _of_settings(here, proposed.folders.added)
+    ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
+    facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
+    left = [*_by_hand(here), *_differences(found, proposed.folders.added)]
+    if ports and not has_address:
+        left.append(f"Its clients need an address that moves with it:  crm protect {wish.units[0]} --ip ADDRESS")
+    gaps = (*(each.path for each in places), *companions)
+    return Proposal(proposed, tuple(facts), tuple(left), gaps, bool(stores), tuple(places))
+
+
+def _with_places(wish: ProtectRequest, places: Sequence[Place], source: str) -> ProtectRequest:
+    """Return a wish that lets these places follow by the mirror."""
+    if not places:
+        return wish
+    folders = [each.path for each in places]
+    typed = (each for each in wish.folders.added if not _is_in(each, folders))
+    return replace(wish, folders=replace(wish.folders, added=(*typed, *folders), source=wish.folders.source or source))
+
+
+def _wanted(found: Found, home: str) -> list[Place]:
+    """Return the places that should follow. A database has its wizard, and code is deployed to each node."""
+
+    def is_wanted(unit: str, place: Place) -> bool:
+        others = (each[unit].places for node, each in found.items() if node != home)
+        differs = any(place.digest not in (one.digest for one in each if one.path == place.path) for each in others)
+        return (
+            place.firm or place.writable or (differs and bool(place.digest) and (place.written or not place.has_code))
+        )
+
+    units = (unit for unit in found[home] if not known_agents.of_unit(unit).wizard)
+    places = [place for unit in units for place in found[home][unit].places if is_wanted(unit, place)]
+    outermost: dict[str, Place] = {}
+    for place in sorted(places, key=lambda each: each.path.split("/")):
+        top = outermost.setdefault(next((each for each in outermost if is_within(place.path, each)), place.path), place)
+        outermost[top.path] = replace(top, stores=tuple(dict.fromkeys((*top.stores, *place.stores))))
+    return list(outermost.values())
+
+
+def _of_settings(here: Mapping[str, Belongings], mirrored: Sequence[str]) -> Iterator[str]:
+    settings = {path: digest for each in here.values() for path, digest in each.settings.items()}
+    paths = [
+        path
+        for path, digest in settings.items()
+        if digest not in (node_comparison.ABSENT, node_comparison.LISTED) and not _is_in(path, mirrored)
+    ]
+    folders = [path.rpartition("/")[0] for path, mark in settings.items() if mark == node_comparison.LISTED]
+    tops = (next((each for each in folders if is_within(path, each)), path) for path in paths)
+    if paths:
+        yield f"Settings, which the nodes keep comparing: {listed(list(dict.fromkeys(tops)), MAX_NAMED)}."
+    if tests := dict.fromkeys(each.test for each in here.values() if each.test):
+        yield f"Each node tests changed settings with:  {';  '.join(tests)}"
+
+
+def _by_hand(here: Mapping[str, Belongings]) -> Iterator[str]:
+    for path in dict.fromkeys(path for each in here.values() for path in each.with_host_name):
+        yield (
+            f"{path} has the name of its host, so the application will not find these data on another node. "
+            "Give it a name that is the same on all nodes."
+        )
+    jobs = {file: unit for unit, each in reversed(list(here.items())) for file in each.cron_jobs}
+    for file, unit in sorted(jobs.items()):
+        yield (
+            f"cron runs the job in {file} wherever that file is, also on a spare. Give it to each node, "
+            f"and begin its command with:  systemctl -q is-active {unit} &&"
+        )
+
+
+def _differences(found: Found, mirrored: Sequence[str]) -> Iterator[str]:
+    marks = {
+        node: {path: mark for each in own.values() for path, mark in each.settings.items()}
+        for node, own in found.items()
+    }
+    paths = [path for path, _, _ in node_comparison.setting_differences(marks) if not _is_in(path, mirrored)]
+    yield from (problems.difference(path, found) for path in paths[:MAX_NAMED])
+    if paths[MAX_NAMED:]:
+        yield f"{len(paths) - MAX_NAMED} more settings differ. See:  crm status"
+
+
+def _followed(cib: _Element) -> list[str]:
+    settings, primitives = Reader(cib), cib.iterfind("configuration/resources//primitive")
+    claimed = (claim for each in primitives for claim in claims.of(settings, each))
+    return [each.value for each in claimed if each.kind in (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)]
+
+
+def _ask(target: Target, node: str, units: Sequence[str], followed: Sequence[str]) -> dict[str, Belongings]:
+    lists = {"units": "\n".join(units), "followed": "\n".join(followed)}
+    answer = nodes.call(target, "application.discover", node, step="discover", **lists)
+    return {unit: Belongings.of(answer[unit]) for unit in units}
+
+
+def _runs(found: Mapping[str, Belongings]) -> int:
+    return sum(each.running for each in found.values())
+
+
+def _claim(found: Mapping[str, Belongings]) -> tuple[int, int]:
+    return _runs(found), sum(place.written for each in found.values() for place in each.places)
+
+
+def _is_in(path: str, places: Sequence[str]) -> bool:
+    return any(is_within(path, each) for each in places)

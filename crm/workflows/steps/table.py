@@ -1,0 +1,140 @@
+"""The table of node steps: what a client can have a member look at, or change, on its machine.
+
+Theory of operation. A step is one run of a program (`agents.checks.step_program`). `crm.daemon.methods.steps` runs any row,
+and registers its API method. A step with an event changes the machine. It survives its client, and waits for the other
+changes of its program. The shell reads here which methods a preview may call, and which ones may take long.
+
+Members of earlier releases know the names of methods, questions and steps. None of them may change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from crm.workflows.steps import orders
+from crm.workflows.steps.orders import Member, Values
+
+if TYPE_CHECKING:
+    from crm.api.server import Call
+
+LOOK_S: Final = 25
+"""It is below the console's limit for an answer."""
+HOUR_S: Final = 3600
+DAY_S: Final = 24 * HOUR_S
+
+
+class Program(NamedTuple):
+    """A module with steps. `question`: the name under which members ask each other for them.
+
+    `order` reads a client's call. It is None if a method of the daemon leads several members through the steps.
+    """
+
+    module: str
+    question: str
+    order: Callable[[Call], Values] | None = None
+    job: Callable[[Values, Member], Values] = orders.unchanged
+    arguments: tuple[str, ...] = ()
+    """The values of the job that the program takes from its command line."""
+
+
+class Step(NamedTuple):
+    """`event` follows the user's name in the event log. It can name the node, and the values of the order."""
+
+    program: Program
+    name: str
+    limit_s: int
+    event: str = ""
+
+    @property
+    def changes(self) -> bool:
+        return bool(self.event)
+
+
+APPLICATION: Final = Program("agents.services.units", "application.step", orders.of_application)
+DISCOVERY: Final = Program("agents.services.units", "application.discovery", orders.of_discovery)
+GUEST: Final = Program("agents.services.guests", "guest.step", orders.of_guest, orders.guest_job)
+FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect", orders.of_folders)
+LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine", orders.of_ledger, orders.ledger_job)
+VOLUME: Final = Program("agents.storage.drbd", "volume.step", orders.of_volume, orders.volume_job)
+FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step", orders.of_fencing, orders.fencing_job)
+DATABASE: Final = Program("agents.databases.setup", "database.step", arguments=("service",))
+FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
+
+_FENCING_LOOKS: Final = tuple(Step(FENCING, name, LOOK_S) for name in ("look", "disk", "arbiter"))
+METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
+    "application.inspect": (Step(APPLICATION, "inspect", LOOK_S), Step(APPLICATION, "ask", LOOK_S)),
+    "application.discover": (Step(DISCOVERY, "discover", LOOK_S),),
+    "application.prepare": (
+        Step(APPLICATION, "reserve", HOUR_S, "added the address {ip} on {node}"),
+        Step(APPLICATION, "cancel", HOUR_S, "removed the address {ip} from {node}"),
+        Step(APPLICATION, "take", HOUR_S, "took {units} over from systemd on {node}"),
+        Step(APPLICATION, "give", HOUR_S, "gave {units} back to systemd on {node}"),
+    ),
+    "guest.inspect": (Step(GUEST, "find", 120), Step(GUEST, "check", 120)),
+    "guest.prepare": (
+        Step(GUEST, "take", 120, "took {name} over from libvirt on {node}"),
+        Step(GUEST, "give", 120, "gave {name} back to libvirt on {node}"),
+        Step(GUEST, "autostart", 120, "let libvirt start {name} at boot on {node}"),
+    ),
+    "folders.inspect": (Step(FOLDERS, "inspect", LOOK_S),),
+    "folders.examine": (Step(LEDGER, "examine", 300),),
+    "volume.inspect": tuple(
+        Step(VOLUME, name, 600) for name in ("inspect", "measure", "listen", "reach", "hang_up", "progress")
+    ),
+    "volume.prepare": (
+        Step(VOLUME, "create", HOUR_S, "began to make the volume {name} on {node}"),
+        Step(VOLUME, "join", HOUR_S, "connected the volume {name} on {node}"),
+        Step(VOLUME, "format", HOUR_S, "gave the volume {name} its file system on {node}"),
+        Step(VOLUME, "guard", HOUR_S, "let units start only on the volume {name} on {node}"),
+        Step(VOLUME, "unguard", HOUR_S, "let units start without the volume {name} on {node}"),
+        Step(VOLUME, "copy_in", HOUR_S, "began to copy folders onto the volume {name} on {node}"),
+        Step(VOLUME, "finish_in", HOUR_S, "began to copy the last changes onto the volume {name} on {node}"),
+        Step(VOLUME, "tidy", HOUR_S, "set aside what was at the places of the volume {name} on {node}"),
+        Step(VOLUME, "copy_out", HOUR_S, "began to copy folders from the volume {name} on {node}"),
+        Step(VOLUME, "finish_out", HOUR_S, "began to copy the last changes from the volume {name} on {node}"),
+        Step(VOLUME, "drop_copies", HOUR_S, "deleted unfinished copies of the volume {name} on {node}"),
+        Step(VOLUME, "put_back", HOUR_S, "replaced the volume {name} by plain folders on {node}"),
+        Step(VOLUME, "enlarge", HOUR_S, "enlarged the disk of the volume {name} on {node}"),
+        Step(VOLUME, "grow", HOUR_S, "began to let the volume {name} fill its disks on {node}"),
+        Step(VOLUME, "compare", HOUR_S, "began to compare the copies of the volume {name} on {node}"),
+        Step(VOLUME, "connect", HOUR_S, "let the volume {name} connect on {node}"),
+        Step(VOLUME, "reconnect", HOUR_S, "let the volume {name} connect anew on {node}"),
+        Step(VOLUME, "discard", HOUR_S, "gave up the changes of {node} to the volume {name} after a split brain"),
+        Step(VOLUME, "drop_disk", HOUR_S, "gave up the disk of the volume {name} on {node}"),
+        Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer on {node}"),
+        Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),
+        Step(VOLUME, "remove", HOUR_S, "removed the settings of the volume {name} from {node}"),
+        Step(VOLUME, "destroy", HOUR_S, "removed the unused volume {name} from {node}"),
+    ),
+    "fencing.inspect": _FENCING_LOOKS,
+    "fencing.prepare": (
+        *_FENCING_LOOKS,
+        Step(FENCING, "format_disk", 55, "formatted {disk} for fencing on {node}"),
+        Step(FENCING, "softdog", 55, "loaded softdog on {node}"),
+        Step(FENCING, "driver", 55, "made {node} load the driver of {watchdog} at each start"),
+        Step(FENCING, "watch", 55, "started vigil-sbd for {disk} on {node}"),
+    ),
+    "database.inspect": (Step(DATABASE, "inspect", 50),),
+    "database.room": (Step(DATABASE, "room", 50),),
+    "database.prepare": (
+        Step(DATABASE, "offer", HOUR_S, "prepared {service} on {node} as the first primary"),
+        Step(DATABASE, "copy", DAY_S, "prepared {service} on {node} as a standby"),
+        Step(DATABASE, "finish", HOUR_S, "ended the preparation of {service} on {node}"),
+    ),
+    "files.list": (Step(FILES, "list", 10 * LOOK_S),),
+    "files.discard": (Step(FILES, "discard", DAY_S, "discarded kept files of {resource} on {node}"),),
+    "files.restore": (
+        Step(FILES, "restore", DAY_S, "restored kept files of {resource} on {node}"),
+        Step(FILES, "give", DAY_S, "fetched kept files of {resource} from {node}"),
+    ),
+}
+"""The steps, by the API method that offers them."""
+
+
+def steps_of(program: Program) -> dict[str, Step]:
+    return {step.name: step for steps in METHODS.values() for step in steps if step.program == program}
+
+
+def reading_methods() -> frozenset[str]:
+    return frozenset(method for method, steps in METHODS.items() if not any(step.changes for step in steps))

@@ -1,0 +1,207 @@
+"""Checks whether this node still has its network. It does so by asking machines outside the cluster, the *witnesses*.
+
+`messaging.links.witnesses` chooses them, and `messaging.links.arp` sends the questions.
+
+It asks them from time to time, to know whether any of them answers. If a node may be lost, `look` asks them at once.
+The sockets exist only while it asks. At other times this process receives none of the segment's traffic.
+
+If there are no witnesses, it checks whether the links to the clients are up. Uncertain results are valid for `HOLD_S`:
+no carrier without any witness, or no answer from machines that are not gateways.
+
+While the witnesses answer, they are chosen again regularly. If none answers, the previous ones stay in use for a while,
+because a cut cable may have removed the addresses and routes from which they were found.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Callable, Collection
+from pathlib import Path
+from typing import Any
+
+from messaging.config import MessagingConfig
+from messaging.links import arp, witnesses
+from messaging.links.witnesses import Outlook, Tables
+from messaging.quorum.network_state import Finding, look_ms
+
+REST_S = 10.0
+DARK_REST_S = 1.0
+HOLD_S = 10.0
+"""Seconds for which an uncertain result is valid. Fencing takes less time. So a node that was not fenced by then may
+assume that there is no other half.
+"""
+
+FORGET_S = 600.0
+"""Seconds without any answer after which the witnesses are chosen again, because the network may have changed."""
+
+MAX_TABLE_BYTES = 1 << 18
+"""Part of a kernel's table that is read: about 2,000 routes.
+
+The heartbeats wait meanwhile, and a router with BGP has a million routes.
+"""
+
+REPEATS = 4
+log = logging.getLogger("messaging")
+
+
+class WitnessProbe:
+    """Checks whether this node still has its network, by asking the witnesses.
+
+    `on_word` gets the result after each check that `look` began, and whenever the result changes.
+    """
+
+    def __init__(self, config: MessagingConfig, on_word: Callable[[Finding], None]) -> None:
+        self._on_word = on_word
+        self._look_s = look_ms(config.timers.deadtime_ms) / 1000
+        self._own: list[str] = []
+        self._members: list[str] = []
+        self._resources: frozenset[str] = frozenset()
+        self._outlook = Outlook()
+        self._answers: frozenset[str] = frozenset()
+        self._word = Finding.UNKNOWN
+        self._bright_s = 0.0
+        """Last time at which the network was not known to be down."""
+        self._task: asyncio.Task[None] | None = None
+        self._permitted = True
+        self.relist(config)
+
+    def relist(self, config: MessagingConfig) -> None:
+        """Use other nodes, addresses or timers from now on."""
+        self._look_s = look_ms(config.timers.deadtime_ms) / 1000
+        self._own = [end.host for end in config.node(config.node_id).endpoints]
+        self._members = [end.host for node in config.nodes for end in node.endpoints]
+
+    def serve(self, addresses: Collection[str]) -> None:
+        """Store the addresses of the cluster's resources, which decide which networks count."""
+        self._resources = frozenset(addresses)
+
+    def start(self) -> None:
+        self._begin(urgent=False)
+
+    def look(self) -> None:
+        """Ask the witnesses now. The result of a check that is already running would be too old."""
+        self._begin(urgent=True)
+
+    def close(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    def status(self) -> dict[str, Any]:
+        return {
+            "found": self._word.value,
+            "witnesses": {
+                f"{each.address} on {each.interface}": each.address in self._answers for each in self._outlook.witnesses
+            },
+        }
+
+    def _begin(self, *, urgent: bool) -> None:
+        self.close()
+        self._task = asyncio.get_running_loop().create_task(self._run(urgent=urgent))
+
+    async def _run(self, *, urgent: bool) -> None:
+        loop = asyncio.get_running_loop()
+        while True:
+            if self._word is not Finding.BLIND or loop.time() - self._bright_s > FORGET_S:
+                self._choose()
+            answers = await self._round() if self._outlook.witnesses and self._permitted else frozenset()
+            self._answers = answers
+            word = self._judge(urgent=urgent)
+            if word is not Finding.BLIND:
+                self._bright_s = loop.time()
+            elif not self._outlook.certain and loop.time() - self._bright_s > HOLD_S:
+                word = Finding.UNKNOWN
+            if urgent or word is not self._word:
+                self._word, urgent = word, False
+                self._on_word(word)
+            await asyncio.sleep(REST_S if word in (Finding.SEES, Finding.LINKED) else DARK_REST_S)
+
+    def _judge(self, *, urgent: bool) -> Finding:
+        """Return what the last check shows: answers or silence of the witnesses, else the carrier of the links."""
+        outlook, before = self._outlook, self._word
+        if self._answers:
+            return Finding.SEES
+        answered_before = before is Finding.BLIND or (urgent and before is Finding.SEES)
+        if outlook.witnesses and self._permitted and (outlook.certain or answered_before):
+            return Finding.BLIND
+        if not outlook.interfaces:
+            return Finding.UNKNOWN
+        return Finding.LINKED if any(map(has_carrier, outlook.interfaces)) else Finding.BLIND
+
+    def _choose(self) -> None:
+        """Choose witnesses from the kernel's current tables. Keep the earlier ones if the tables offer none."""
+        try:
+            tables = kernel_tables()
+        except ValueError as error:
+            log.warning("the kernel's routes cannot be read: %s", error)
+            return
+        found = witnesses.choose(tables, own=self._own, members=self._members, resources=self._resources)
+        if found.interfaces and found != self._outlook:
+            names = ", ".join(each.address for each in found.witnesses) or "nobody to ask"
+            log.info("whether this node has its network: %s, on %s", names, ", ".join(found.interfaces))
+            self._outlook = found
+
+    async def _round(self) -> frozenset[str]:
+        """Ask all witnesses several times, until one answers. Return the addresses that have answered."""
+        loop = asyncio.get_running_loop()
+        heard = asyncio.Event()
+        answers: set[str] = set()
+        with contextlib.ExitStack() as stack:
+            askers: dict[tuple[str, int], arp.Asker] = {}
+            for way in {(each.interface, each.version) for each in self._outlook.witnesses}:
+                with contextlib.suppress(OSError):  # a missing interface counts as no answer
+                    askers[way] = asker = self._open(*way)
+                    stack.callback(asker.close)
+                    loop.add_reader(asker.fileno(), self._read, asker, answers, heard)
+                    stack.callback(loop.remove_reader, asker.fileno())
+            for _ in range(REPEATS):
+                for witness in self._outlook.witnesses:
+                    if (witness.interface, witness.version) in askers:
+                        askers[witness.interface, witness.version].ask(witness.address)
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(self._look_s / REPEATS):
+                        await heard.wait()
+                        break
+        return frozenset(answers)
+
+    def _open(self, interface: str, version: int) -> arp.Asker:
+        try:
+            return arp.opened(interface, version)
+        except PermissionError:
+            self._permitted = False
+            log.warning("this node cannot ask whether it has its network: packet sockets are not permitted here")
+            raise
+
+    def _read(self, asker: arp.Asker, answers: set[str], heard: asyncio.Event) -> None:
+        known = {each.address for each in self._outlook.witnesses}
+        for who in asker.answers():
+            if who in known:
+                answers.add(who)
+                heard.set()
+
+
+def kernel_tables() -> Tables:
+    """Return the kernel's present tables. Raise ValueError if one has an unknown form."""
+    return Tables(
+        [
+            *witnesses.read_routes(kernel_text("/proc/net/route")),
+            *witnesses.read_routes_v6(kernel_text("/proc/net/ipv6_route")),
+        ],
+        witnesses.read_neighbours(kernel_text("/proc/net/arp")),
+        witnesses.read_addresses(kernel_text("/proc/net/if_inet6")),
+    )
+
+
+def has_carrier(interface: str) -> bool:
+    """Return whether the other end of the cable is plugged in. False if the interface is down or gone."""
+    return kernel_text(f"/sys/class/net/{interface}/carrier").strip() == "1"
+
+
+def kernel_text(path: str) -> str:
+    """Return the first lines of a kernel file, up to `MAX_TABLE_BYTES`; empty if the file does not exist."""
+    try:
+        with Path(path).open(encoding="utf-8", errors="surrogateescape") as file:  # as names of interfaces in Python
+            return "".join(file.readlines(MAX_TABLE_BYTES))
+    except OSError:
+        return ""

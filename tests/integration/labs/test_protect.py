@@ -1,0 +1,261 @@
+"""`crm protect` and `crm unprotect` on two machines with systemd. Each test has its own units, port and address."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+from conftest import LabCluster, make_labs
+
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.target import read
+from crm.shell.lab import cluster
+from crm.workflows.protect import release
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "systemd")]
+SERVER = "/usr/bin/python3 -m http.server --directory /usr/share/doc"
+AT_BOOT = "[Install]\nWantedBy=multi-user.target\n"
+
+
+class Site(LabCluster):
+    def sh(self, node: str, line: str, code: int | None = 0, text: str = "") -> str:
+        ended = cluster.run(
+            self.lab, node, ["sh", "-c", f"exec 2>&1; {line}"], input=text, text=True, capture_output=True
+        )
+        assert code in (None, ended.returncode), f"{line}: {ended.stdout}"
+        return str(ended.stdout).strip()
+
+    def install(self, path: str, text: str, *nodes: str) -> None:
+        for node in nodes or self.lab.nodes:
+            self.sh(node, f"cd /etc/systemd/system && cat > {path} && systemctl daemon-reload", text=text)
+
+    def shows(self, node: str, unit: str, *names: str) -> list[str]:
+        return self.sh(node, "; ".join(f"systemctl show -P {name} {unit}" for name in names)).split()
+
+    def serve(self, node: str, unit: str, port: int) -> list[str]:
+        self.sh(node, f"systemctl enable --now {unit}")
+        self.wait(lambda: bool(self.sh(node, f"ss -Hltn sport = {port}")), f"{unit} does not listen")
+        return self.shows(node, unit, "MainPID")
+
+    def ip(self, number: int) -> str:
+        return f"{self.lab.service_address.rpartition('.')[0]}.{number}"
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[Site]:
+    with make_labs() as make:
+        made = make("protect", systemd=True, kind=Site)
+        assert isinstance(made, Site)
+        lab = made.lab
+        made.configure(
+            f"property stonith-enabled=true\nprimitive power stonith:fence_vigil_lab params ip={lab.power_address} "
+            f'ipport={lab.power_port()} pcmk_host_list="n1 n2" op monitor interval=60s\n'
+        )
+        made.wait_idle("n1")
+        yield made
+
+
+def test_a_running_unit_goes_to_the_cluster_and_back_without_a_restart(site: Site) -> None:
+    site.install("shop.service", f"[Service]\nExecStart={SERVER} 8080\nRestart=always\nTimeoutStopSec=3min\n{AT_BOOT}")
+    site.sh("n1", "systemctl enable shop")
+    pid, ip = site.serve("n2", "shop", 8080), site.ip(150)
+    command = f"crm protect shop.service --ip {ip} --check http://localhost:8080/"
+    assert "timeout=210s" in site.sh("n1", f"{command} --preview")
+    assert site.shows("n2", "shop", "UnitFileState") == ["enabled"]
+
+    assert f"n1 gets an answer from http://{ip}:8080/" in site.sh("n1", command)
+    assert site.shows("n2", "shop", "MainPID", "UnitFileState", "Restart") == [*pid, "disabled", "no"]
+    assert site.shows("n1", "shop", "ActiveEnterTimestampMonotonic", "UnitFileState") == ["0", "disabled"]
+    assert "shop: unchanged" in site.sh("n2", command)
+    assert '"changed": false,\n  "good": true' in site.sh("n2", f"{command} --json")
+    assert "unchanged" not in site.sh("n1", "crm protect shop --check tcp://localhost:8080")
+
+    site.sh("n1", "crm -w resource refresh shop")
+    assert site.place("shop-check") == "n2"
+
+    assert f"n2 keeps {ip}" in site.sh("n1", "crm unprotect shop")
+    site.wait_idle("n1")
+    assert "shop" not in site.sh("n1", "cibadmin -Q")
+    assert site.shows("n2", "shop", "MainPID", "UnitFileState", "Restart") == [*pid, "enabled", "always"]
+    assert site.shows("n1", "shop", "ActiveEnterTimestampMonotonic", "UnitFileState") == ["0", "disabled"]
+
+
+@pytest.mark.extended
+def test_a_return_that_was_interrupted_before_its_end_can_be_taken_back(site: Site) -> None:
+    site.install("half.service", f"[Service]\nExecStart={SERVER} 8085\n{AT_BOOT}")
+    pid = site.serve("n2", "half", 8085)
+    site.sh("n1", f"crm protect half --ip {site.ip(154)}")
+    before = site.sh("n1", "crm configure show")
+    with cluster.api(site.lab, "n1") as client:
+        commits = iter((True, False))
+
+        class Interrupted:
+            def call(self, method: str, /, **params: object) -> object:
+                if method == "cib.apply" and not next(commits):
+                    raise InterruptedError
+                return client.call(method, **params)
+
+        with pytest.raises(InterruptedError):
+            release.plan(client, Configuration(read(client)), "half").perform(Interrupted(), "crm")
+    assert "half runs on n2" in site.sh("n1", "crm protect half")
+    assert site.shows("n2", "half", "MainPID", "UnitFileState") == [*pid, "disabled"]
+    assert site.sh("n1", "crm configure show") == before
+    site.sh("n1", "crm unprotect half")
+
+
+def test_all_that_is_missing_is_listed_at_once(site: Site) -> None:
+    unit = (
+        "[Service]\nUser=ghost\nExecStartPre=/opt/prepare\nExecStart=/usr/bin/python3 app.py\nWorkingDirectory=/opt/x\n"
+    )
+    site.install("broken.service", f"{unit}EnvironmentFile=/etc/broken\nEnvironmentFile=-/etc/optional\n", "n1")
+    said = site.sh("n1", "crm protect broken --ip 192.0.2.1", 1)
+    for part in ("user ghost", "/opt/prepare", "/opt/x/app.py", "/etc/broken", "n2: broken.service is not installed"):
+        assert part in said
+    assert said.count("in none of its networks") == 2 and "optional" not in said
+    assert "in use by another machine" in site.sh("n1", f"crm protect broken --ip {site.lab.power_address}", 1)
+    own = site.sh("n2", "hostname -I").split()[0]
+    assert f"n2: {own} is its own address" in site.sh("n1", f"crm protect broken --ip {own}", 1)
+
+
+@pytest.mark.extended
+def test_a_hang_restarts_the_unit(site: Site) -> None:
+    site.install("hang.service", f"[Service]\nExecStart={SERVER} 8081\n{AT_BOOT}")
+    pid, ip = site.serve("n1", "hang", 8081), site.ip(151)
+    assert "404" in site.sh("n1", f"crm protect hang --ip {ip} --check http://{ip}:8081/typo", 1)
+    assert ip not in site.sh("n1", "ip address") and site.shows("n1", "hang", "UnitFileState") == ["enabled"]
+    site.sh("n1", f"crm protect hang --ip {ip} --check http://{ip}:8081/")
+    site.sh("n1", "crm resource param hang-check set fall 1 && crm -w resource param hang-check set answer_timeout 2")
+    site.sh("n1", f"kill -STOP {pid[0]}")
+    site.wait(lambda: site.shows("n1", "hang", "MainPID") not in (pid, ["0"]), "it was not restarted")
+    site.wait_idle("n1")
+    assert "no answer in 2 s" in site.sh("n1", "crm status; crm why hang", None)
+    site.sh("n1", "crm unprotect hang")
+
+
+@pytest.mark.extended
+def test_linked_template_with_socket_on_both_nodes_and_a_second_unit(site: Site) -> None:
+    site.install("/opt/app@.service", f"[Service]\nExecStart=/bin/sleep 9999\n{AT_BOOT}")
+    site.install("app@.socket", "[Socket]\nListenStream=8082\n[Install]\nWantedBy=sockets.target\n")
+    site.install("proxy.service", f"[Service]\nExecStart={SERVER} 8083\n{AT_BOOT}")
+    for node in site.lab.nodes:
+        site.sh(node, "systemctl link /opt/app@.service && systemctl enable --now app@a.socket app@a.service")
+    pid, ip = site.shows("n2", "app@a", "MainPID"), site.ip(152)
+    site.sh("n2", f"ip address add {ip}/24 dev $(ip -o route get {ip} | cut -d' ' -f3)")
+    assert "will stop on n1" in site.sh("n1", f"crm protect app@a --ip {ip}", 1)
+    assert f"tcp://{ip}:8082" in site.sh("n1", f"crm protect app@a --ip {ip} --force")
+    assert site.shows("n1", "app@a.socket", "ActiveState", "UnitFileState") == ["inactive", "disabled"]
+    said = site.sh("n1", f"crm protect proxy --ip {ip}")
+    assert "proxy.service joins" in said and "at boot" not in said
+    assert site.shows("n2", "app@a", "MainPID") == pid
+
+    site.sh("n1", "crm resource move app-a n1 --wait")
+    assert site.shows("n2", "app@a.socket app@a proxy", "ActiveState") in (
+        ["inactive"] * 3,
+        ["failed", "inactive", "inactive"],
+    )
+    pids = site.shows("n1", "app@a proxy", "MainPID")
+    site.sh("n1", "crm unprotect app@a.service")
+    assert site.place("proxy.service") == "n1"
+    site.sh("n1", "crm unprotect proxy")
+    assert site.shows("n1", "app@a proxy", "MainPID") == pids and "0" not in pids
+    assert site.shows("n1", "app@a.socket app@a proxy", "UnitFileState") == ["enabled"] * 3
+
+
+@pytest.mark.extended
+def test_a_service_with_a_socket_moves_at_a_shutdown(site: Site) -> None:
+    site.install("notes.service", f"[Service]\nExecStart=/bin/sleep 9999\n{AT_BOOT}")
+    site.install("notes.socket", "[Socket]\nListenStream=8089\n[Install]\nWantedBy=sockets.target\n")
+    site.sh("n2", "systemctl enable --now notes.socket notes.service && crm --force protect notes")
+    site.sh("n2", "systemctl --no-block start poweroff.target --job-mode=replace-irreversibly", None)
+    site.wait(lambda: site.shows("n1", "notes", "ActiveState") == ["active"], "the service on n1")
+    site.ask("power-off", node="n2")
+    site.ask("power-on", node="n2")
+    site.wait_formed()
+    assert site.place("notes.service") == "n1"
+
+
+@pytest.mark.extended
+def test_a_node_that_was_off_is_prepared_by_the_next_call(site: Site) -> None:
+    site.install("late.service", f"[Service]\nExecStart={SERVER} --bind 127.0.0.1 8084\n{AT_BOOT}")
+    site.sh("n2", "systemctl enable late")
+    site.ask("power-off", node="n2")
+    site.wait_idle("n1")
+    command = f"crm protect late --ip {site.ip(153)}"
+    assert "n2 is offline" in site.sh("n1", command, 1)
+    assert "When it is back" in site.sh("n1", f"{command} --force")
+    site.ask("power-on", node="n2")
+    site.wait_formed()
+    site.wait_idle("n1")
+    assert "listens only on 127.0.0.1 port 8084" in site.sh("n1", command, 1)
+    assert site.shows("n2", "late", "UnitFileState") == ["disabled"]
+    site.sh("n1", "crm unprotect late")
+
+
+@pytest.mark.extended
+def test_a_life_with_a_restart_a_crash_a_new_address_and_a_check_that_fails_everywhere(site: Site) -> None:
+    site.install("life.service", f"[Service]\nExecStart=/bin/sh -c 'sleep 6; exec {SERVER} --bind :: 8086'\n{AT_BOOT}")
+    for number, node in enumerate(site.lab.nodes, start=1):
+        site.sh(node, f"ip address add fd77::{number}/64 dev eth0 nodad")
+    site.serve("n1", "life", 8086)
+    site.sh("n1", f"crm protect life --ip {site.ip(155)} --check 'ss -Hltn sport = 8086 | grep . && ! ls /run/ill'")
+    site.sh("n1", "crm -w resource param life-check set fall 1 && systemctl restart life")
+    pid = site.serve("n1", "life", 8086)
+    assert "fail-count-life" not in site.sh("n1", "cibadmin -Q")
+    site.sh("n1", f"kill -9 {pid[0]}")
+    site.wait(lambda: site.shows("n1", "life", "MainPID") not in (pid, ["0"]), "it was not restarted")
+    site.wait_idle("n1")
+    assert "n2 gets an answer from tcp://[fd77::99]:8086" in site.sh("n1", "crm protect life --ip fd77::99")
+    assert site.ip(155) not in site.sh("n1", "ip address")
+
+    site.sh("n1", "crm -w resource param life-check set warmup 15")
+    for node in site.lab.nodes:
+        site.sh(node, "touch /run/ill")
+    site.wait(
+        lambda: "life-check#start" in site.sh("n1", "cibadmin -Q -A \"//node_state[@uname='n2']\""), "no move", 240
+    )
+    for node in site.lab.nodes:
+        site.sh(node, "rm /run/ill")
+    site.wait(lambda: "life runs on" in site.sh("n1", "crm protect life", None), "it was not tried again", 240)
+    site.sh("n1", "crm unprotect life")
+
+
+@pytest.mark.extended
+def test_a_day_of_people_who_use_systemctl(site: Site) -> None:
+    site.install("job.service", f"[Service]\nExecStart=/bin/sleep 9999\nRestart=always\n{AT_BOOT}")
+    site.sh("n1", f"systemctl start job && crm protect job --ip {site.ip(156)} --check '! ls /run/broken'")
+    pid = site.shows("n1", "job", "MainPID")
+    site.sh("n2", "systemctl restart job")
+    site.wait(lambda: site.shows("n2", "job", "MainPID") == ["0"], "the second copy runs on")
+    site.wait_idle("n1")
+    assert site.shows("n1", "job", "MainPID") == pid
+    site.sh("n1", "printf '[Service]\\nExecStart=/bin/sleep 3\\n' > /etc/systemd/system/job.service")
+    site.sh("n1", "systemctl daemon-reload && touch /run/broken && systemctl restart job")
+    site.wait(lambda: site.shows("n2", "job", "MainPID") != ["0"], "a unit that keeps crashing does not move", 240)
+    site.wait_idle("n1")
+    site.sh("n2", "crm -F -w maintenance on job && systemctl stop job")
+    assert "job.service does not run on n2" in site.sh("n1", "crm protect job", 1)
+    assert "is stopped and disabled" in site.sh("n1", "crm unprotect job")
+
+
+@pytest.mark.extended
+@pytest.mark.needs("rsync")
+def test_state_and_settings_that_would_not_follow_are_findings_until_their_repair(site: Site) -> None:
+    def warnings() -> set[str]:
+        found = json.loads(site.sh("n1", "crm status --json", None))["findings"]
+        return {each["item"] for each in found if each["subject"] == "till.service" and each["severity"] == "warning"}
+
+    start = "/bin/sh -c 'echo 1 >> /var/lib/till/sales; exec sleep infinity'"
+    site.install("till.service", f"[Service]\nStateDirectory=till\nEnvironmentFile=/etc/till.env\nExecStart={start}\n")
+    for node in site.lab.nodes:
+        site.sh(node, f"printf 'NODE={node}\\nPASSWORD=old\\n' > /etc/till.env")
+    site.sh("n1", "crm configure property spare-check-interval=15s && systemctl start till")
+    assert "--folder /var/lib/till --source n1" in site.sh("n2", "crm protect till --test 'test ! -e /etc/broken'")
+    site.sh("n1", "sed -i s/old/new/ /etc/till.env")
+    site.wait(lambda: warnings() == {"/var/lib/till", "/etc/till.env"}, "not both are reported")
+    site.sh("n2", "touch /etc/broken; sed -i s/old/new/ /etc/till.env")
+    assert "n2 has a copy of /var/lib/till" in site.sh("n2", "crm protect till --as-proposed")
+    site.wait(lambda: warnings() == {"settings-test"}, "the test does not fail alone")
+    site.sh("n2", "rm /etc/broken")
+    site.wait(lambda: not warnings(), "the repair is not noticed")
+    site.sh("n1", "crm unprotect till && crm configure property spare-check-interval=5min")

@@ -1,0 +1,50 @@
+"""Makes two nodes with the applications, as they are before `crm protect`. The host only downloads the packages."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from conftest import make_labs
+from hosting.hosts import Hosts
+
+from applications import page
+from applications.packages import download, installation, settings
+from applications.table import Application
+from crm.shell.lab.layout import Timers
+
+_TIMERS = Timers(keepalive_ms=1000, warntime_ms=4000, deadtime_ms=6000, initdead_ms=20_000)
+
+
+@contextmanager
+def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
+    """Yield a cluster with fencing. The applications run on n1, under systemd alone."""
+    with make_labs() as make:
+        made = make("apps", systemd=True, forgetting_disks=True, timers=_TIMERS, kind=Hosts)
+        assert isinstance(made, Hosts)
+        lab = made.lab
+        download(applications, lab.shared)
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", lab.shared / "key"], check=True)
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(lambda node: _install(made, node, applications), lab.nodes))
+        for user in (each.user for each in applications if each.user):
+            assert made.sh("n1", f"id -u {user}") != made.sh("n2", f"id -u {user}")
+        made.wait_formed()
+        made.configure(
+            "property stonith-enabled=true stonith-action=off\nprimitive power stonith:fence_vigil_lab params "
+            f'ip={lab.power_address} ipport={lab.power_port()} pcmk_host_list="n1 n2"\n'
+        )
+        made.wait_idle("n1")
+        yield made
+
+
+def _install(hosts: Hosts, node: str, applications: Sequence[Application]) -> None:
+    hosts.sh(node, f"{settings('node')}\n{settings('ssh')}\n{installation(applications, hosts.lab.shared)}")
+    for each in applications:
+        hosts.sh(node, f"{settings(each.service)}\n{page.commands(each.name, page.When.EACH_NODE)}")
+    hosts.sh(node, "rm /usr/sbin/policy-rc.d; systemctl daemon-reload")
+    if node == "n1":
+        hosts.sh(node, f"systemctl start {' '.join(unit for each in applications for unit in each.units)}")
+    hosts.sh(node, "sync -f /etc")

@@ -1,0 +1,45 @@
+"""Labs for the tests of `crm fencing setup`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from itertools import cycle
+
+from conftest import LabCluster
+from fence_parts.plug import Imitation, serving
+
+from crm.shell.lab import cluster
+
+SERVICE = "primitive shop ocf:vigil:Dummy op monitor interval=10s\nlocation shop-n2 shop 10: n2\n"
+
+
+@contextmanager
+def plugged(made: LabCluster) -> Iterator[tuple[dict[str, Imitation], dict[str, str]]]:
+    """Give each node of a lab on loopback a plug. Yield the plugs and their addresses."""
+
+    def switch(node: str, state: str) -> None:
+        made.ask("crash" if state == "off" else "power-on", node=node)
+
+    with ExitStack() as stack:
+        plugs = {
+            node: stack.enter_context(serving(Imitation(firmware, partial(switch, node))))
+            for node, firmware in zip(made.lab.nodes, cycle(("tasmota", "shelly2")))
+        }
+        yield plugs, {node: f"127.0.0.1:{plug.port}" for node, plug in plugs.items()}
+
+
+def setup(made: LabCluster, *words: str) -> str:
+    return made.crm("n1", "fencing", "setup", *words, text="").stdout
+
+
+def refusal(made: LabCluster, *words: str) -> str:
+    ended = made.crm("n1", "fencing", "setup", *words, text="", check=False)
+    assert ended.returncode != 0, ended.stdout
+    return ended.stdout + ended.stderr
+
+
+def devices(made: LabCluster) -> list[str]:
+    with cluster.api(made.lab, "n1") as client:
+        return sorted(each["id"] for each in client.call("fencing.devices")["devices"])

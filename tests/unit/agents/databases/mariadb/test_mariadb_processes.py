@@ -1,0 +1,23 @@
+"""Which processes count as the server of a data folder."""
+
+import pytest
+
+from agents.databases.mariadb.server import is_server
+
+
+@pytest.mark.parametrize(
+    ("line", "inside", "counts"),
+    [
+        ("mariadbd", True, True),
+        ("mysqld --datadir={}", False, True),
+        ("mariadbd --datadir={}2", False, False),
+        ("mariadbd --no-defaults --help --verbose", True, False),
+        ("bash", True, False),
+    ],
+)
+def test_only_a_server_of_these_data_counts(tmp_path, line, inside, counts):
+    words = [word.format(tmp_path) for word in line.split()]
+    (tmp_path / "comm").write_text(f"{words[0]}\n")
+    (tmp_path / "cmdline").write_text("\0".join([*words, ""]))
+    (tmp_path / "cwd").symlink_to(tmp_path if inside else "/")
+    assert is_server(tmp_path, tmp_path) is counts

@@ -1,0 +1,170 @@
+"""ocf:vigil:Replication with the answers of several versions. test_replicated_databases.py asks real servers."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from agents.common.formats import replication_lag
+from agents.common.formats.replication_lag import ReplicationLag
+from agents.runner.core import Runner
+from agents.runner.paths import AgentPaths
+from agents.types import AgentId, OcfCode, Operation, OperationResult
+
+REPLICATION = AgentId.parse("ocf:vigil:Replication")
+REDIS = "role:{}\r\nmaster_link_status:{}\r\nslave_repl_offset:500\r\nmaster_replid:1\r\nmaster_repl_offset:500\r\n"
+SLAVE = """      Master_Log_File: bin.000002
+  Read_Master_Log_Pos: 500
+     Slave_IO_Running: Yes
+Seconds_Behind_Master: {}
+     Master_Server_Id: 1"""
+LOG = "File: bin.000002\nPosition: 500"
+
+
+@dataclass
+class Node:
+    """Scripts stand in for the tools. `attrd_updater` keeps each attribute in a file."""
+
+    folder: Path
+
+    def __post_init__(self) -> None:
+        change = 'case $3 in -U) echo "$4" > $2 ;; -D) rm -f $2 ;; -Q) cat others ;; esac'
+        self.write("attrd_updater", f"cd {self.folder}; {change}")
+        self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder)
+        self.service = "redis"
+        self.primary(source="1", offset=500)
+
+    def write(self, name: str, script: str) -> None:
+        (self.folder / name).write_text(f"#!/bin/sh\n{script}\n")
+        (self.folder / name).chmod(0o755)
+
+    def primary(self, source: str = "1", file: int = 0, offset: int = 0, problem: str = "", age_s: int = 0) -> None:
+        record = ReplicationLag(int(time.time()) - age_s, not problem, source, file, offset, problem=problem)
+        (self.folder / "others").write_text(f'name="measurement-db" host="far" value="{record.text()}"\n')
+
+    def redis(self, answer: str) -> None:
+        self.write("redis-cli", f"printf '{answer}'")
+
+    def sql(self, read_only: str, statement: str, answer: str, error: str = "ERROR 1064 (42000)") -> None:
+        """Let the server know one statement besides the question for its role."""
+        self.service = "mariadb"
+        cases = f"*read_only*) echo 'standby: {read_only}\nid: 1' ;; *'{statement}') echo '{answer}' ;;"
+        self.write("mariadb", f"case \"$*\" in {cases} *) echo '{error}' >&2; exit 1 ;; esac")
+
+    def run(self, action: str, **parameters: str) -> OperationResult:
+        values = {"resource": "db", "service": self.service, **parameters}
+        return asyncio.run(Runner(self.paths).run(Operation(REPLICATION, action, "d", values, timeout_ms=60_000)))
+
+    def delay(self, action: str = "start") -> str | None:
+        assert self.run(action).ok
+        path = self.folder / "replication-db"
+        return path.read_text().strip() if path.exists() else None
+
+    @property
+    def details(self) -> ReplicationLag:
+        found = replication_lag.parse((self.folder / "measurement-db").read_text().strip())
+        assert found is not None
+        return found
+
+
+@pytest.fixture
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    made = Node(tmp_path)
+    made.redis(REDIS.format("slave", "up"))
+    return made
+
+
+def test_a_replica_of_redis(node: Node) -> None:
+    assert node.delay() == "0"
+    node.redis(REDIS.format("slave", "down"))
+    assert node.delay("monitor") == "disconnected"
+    node.redis(REDIS.format("master", "down"))
+    assert node.delay("monitor") is None and node.details.primary
+    assert node.delay("stop") is None
+    assert node.run("monitor").rc == OcfCode.NOT_RUNNING
+
+
+def test_the_delay_is_the_time_since_the_standby_had_everything(node: Node) -> None:
+    node.primary(offset=800)
+    assert (node.delay(), node.details.lag_bytes) == ("behind", 300)
+    node.primary(offset=500, age_s=100)
+    assert node.delay("monitor") == "0"
+    node.primary(offset=900)
+    assert (node.delay("monitor"), node.details.lag_bytes) == ("600", 400)
+
+
+def test_an_attribute_that_the_cluster_has_lost_is_back_after_a_monitor(node: Node) -> None:
+    assert node.delay() == "0"
+    (node.folder / "replication-db").unlink()
+    assert node.delay("monitor") == "0"
+
+
+@pytest.mark.parametrize(
+    ("seconds", "expected"), [("0", "0"), ("3", "10"), ("48", "60"), ("4000", "7200"), ("NULL", "disconnected")]
+)
+def test_the_delay_of_mariadb_is_rounded_up(node: Node, seconds: str, expected: str) -> None:
+    node.sql("1", "SHOW SLAVE STATUS", SLAVE.format(seconds))
+    assert node.delay() == expected
+
+
+def test_mariadb_is_behind_although_it_has_applied_all_that_it_has_received(node: Node) -> None:
+    node.sql("1", "SHOW SLAVE STATUS", SLAVE.format(0))
+    node.primary(file=3, offset=40)
+    assert node.delay() == "behind"
+
+
+def test_mariadb_12_answers_with_words(node: Node) -> None:
+    node.sql("ON", "SHOW SLAVE STATUS", SLAVE.format(0))
+    assert node.delay() == "0"
+    node.sql("OFF", "SHOW MASTER STATUS", LOG)
+    assert (node.delay("monitor"), node.details.position) == (None, (2, 500))
+
+
+def test_mysql_8_4_has_other_statements(node: Node) -> None:
+    node.sql("1", "SHOW REPLICA STATUS", SLAVE.format(0).replace("Master", "Source").replace("Slave", "Replica"))
+    assert node.delay() == "0"
+    node.sql("0", "SHOW BINARY LOG STATUS", LOG)
+    assert (node.delay("monitor"), node.details.position) == (None, (2, 500))
+
+
+def test_a_question_that_fails_is_no_answer(node: Node) -> None:
+    node.primary(source="", problem="no login")
+    assert (node.delay(), node.details.problem) == ("unknown", "on far: no login")
+    node.redis("NOAUTH Authentication required.")
+    assert (node.delay("monitor"), node.details.problem) == ("unknown", "NOAUTH Authentication required.")
+    node.sql("1", "nothing", "", error="ERROR 1227: you need SLAVE MONITOR")
+    assert (node.delay("monitor"), node.details.problem) == ("unknown", "ERROR 1227: you need SLAVE MONITOR")
+
+
+def test_a_standby_of_another_server_does_not_follow(node: Node) -> None:
+    node.primary(source="2")
+    assert node.delay() == "unknown"
+
+
+def test_an_upgrade_goes_on_beside_an_earlier_version(node: Node) -> None:
+    (node.folder / "others").unlink()
+    (node.folder / "state").mkdir()
+    (node.folder / "state" / "Replication-d").write_text("0\n")
+    assert node.delay("monitor") == "0"
+
+
+def test_wrong_parameters_are_refused(node: Node) -> None:
+    result = node.run("start", service="oracle")
+    assert result.rc == OcfCode.NOT_CONFIGURED and "expected redis, mariadb or mysql" in result.exit_reason
+    assert node.run("start", resource="").rc == OcfCode.NOT_CONFIGURED
+
+
+def test_a_record_keeps_any_text_and_a_damaged_one_is_none_or_a_record() -> None:
+    dice = random.Random(1)
+    for _ in range(300):
+        text = "".join(dice.choices("a1 &=%+\"'\n<é", k=dice.randrange(12)))
+        record = ReplicationLag(dice.randrange(2**32), dice.random() < 0.5, text, 0, 7, dice.choice((None, 0, 9)), text)
+        written = record.text()
+        assert replication_lag.parse(written) == record and not set(written) & set(" \"'\n")
+        assert isinstance(replication_lag.parse(written[: dice.randrange(len(written))] + text), ReplicationLag | None)

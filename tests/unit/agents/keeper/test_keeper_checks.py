@@ -1,0 +1,108 @@
+"""What makes the keepers checkable: the invariant of the record, their log, and their clock."""
+
+import ast
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+import agents
+from agents.common.formats.replication_record import ReplicationRecord
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.keeper import decision_log, files, rules
+from agents.keeper.cluster import Breach, Cluster
+from agents.keeper.facts import Copy, Notes, Position, Report
+from agents.keeper.rules import Knowledge
+
+LAST = ReplicationRecord("db", 7, 3, "n1", ("n2",), True)
+NEXT = LAST._replace(serial=4)
+PROMOTED = NEXT._replace(primary="n2", standbys=())
+
+
+@pytest.mark.parametrize(
+    ("me", "last", "new"),
+    [
+        ("n1", None, ReplicationRecord("db", 7, 1, "n1", (), True)),
+        ("n1", LAST, NEXT._replace(standbys=("n2", "n3"), slack=1)),
+        ("n1", LAST, rules.begun_anew(LAST, 0)),
+        ("n2", LAST, PROMOTED),
+        ("n2", PROMOTED, rules.given_back(PROMOTED, LAST)),
+        ("n3", LAST, ReplicationRecord("other", 8, 1, "n3", (), True)),
+    ],
+)
+def test_the_steps_of_the_rules_keep_the_invariant(me, last, new):
+    assert rules.breach(me, last, new) == ""
+
+
+@pytest.mark.parametrize(
+    ("me", "new", "why"),
+    [
+        ("n1", LAST._replace(standbys=()), "not later"),
+        ("n1", NEXT._replace(era=6, standbys=()), "not later"),
+        ("n1", NEXT._replace(standbys=("n1",)), "twice"),
+        ("n1", NEXT._replace(slack=2), "slack"),
+        ("n1", NEXT._replace(era=8), "an era"),
+        ("n1", PROMOTED, "hands a primary"),
+        ("n2", PROMOTED._replace(standbys=("n1",)), "only this node"),
+        ("n2", NEXT, "only this node"),
+        ("n3", PROMOTED._replace(primary="n3"), "not entitled"),
+    ],
+)
+def test_a_record_that_breaks_the_invariant_never_reaches_the_cluster(me, new, why):
+    calls = []
+    cluster = Cluster(SimpleNamespace(node=me, instance="db"), SimpleNamespace(call=calls.append))
+    with pytest.raises(Breach, match=why):
+        cluster.succeed(LAST, new, None)
+    assert not calls
+
+
+def test_a_decision_names_the_record_the_own_copy_and_the_others():
+    known = Knowledge(LAST, Position(1, 40), True, True, None, frozenset())
+    reports = {"n1": Report(running=True, broken=True), "n2": Report(running=True), "n3": Report()}
+    assert decision_log.of_copy(
+        "n2", known, Notes(era=7), Copy("db", Position(1, 50), 60, unreplayed=True), reports
+    ) == (
+        f"the record is {LAST.text()}, informed, agreed; the floor is 1:40; "
+        "this copy of era 7 is at 1:50, received 60, ready, unreplayed; n1 is running, broken; n3 is stopped"
+    )
+
+
+def test_decisions_do_not_hide_the_last_error_of_a_server(tmp_path):
+    log = tmp_path / "log"
+    log.write_text("FATAL: no room\n")
+    for _ in range(10):
+        files.log(log, f"{files.DECIDED}n1 is failed")
+    assert files.last_lines(log) == ["FATAL: no room"]
+
+
+def test_no_keeper_has_a_time_besides_its_clock():
+    top = Path(agents.__file__).parent
+    keepers = [*top.glob("*/keeper.py"), top / "replicated/keeping.py", top / "replicated/loop.py"]
+    assert len(keepers) >= 5
+    for path in keepers:
+        nodes = list(ast.walk(ast.parse(path.read_text())))
+        imported = {alias.name for each in nodes if isinstance(each, ast.Import) for alias in each.names}
+        imported |= {each.module for each in nodes if isinstance(each, ast.ImportFrom)}
+        assert imported.isdisjoint({"time", "datetime"}), path
+
+
+def test_a_keeper_beside_an_older_daemon_gets_the_same_view():
+    pair = f'<set id="db_replication"><nvpair name="db-copies" value="{LAST.text()}"/></set>'
+    answers = {
+        "membership": {"nodes": [{"id": "1", "name": "n1"}, {"id": "2", "name": "n2"}], "group": ["n1"]},
+        "attribute.query": {"values": {"n1": {"master-db": "1001"}}},
+        "cib.query": {"xml": f"<crm_config>{pair}</crm_config>", "version": "0.5.1"},
+    }
+
+    def call(method, **_):
+        if method not in answers:
+            raise ApiError(errors.UNKNOWN_METHOD, method)
+        return answers[method]
+
+    cluster = Cluster(SimpleNamespace(node="n1", instance="db"), SimpleNamespace(call=call))
+    older = cluster.view()
+    whole = {"membership": answers["membership"], **answers["attribute.query"], **answers["cib.query"]}
+    answers = {"keeper.view": whole}
+    assert cluster.view() == older
+    assert (older.stored, older.present, older.own) == (LAST, {"n1"}, {"master-db": "1001"})

@@ -1,0 +1,57 @@
+"""What the guard of a starting unit does to Docker's files."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from agents.runner.containers import boot_guard
+from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
+
+GUARD = "vigil-disarm-shop:a.service"
+LABELS = {
+    "web": {"project": "shop", "service": "web"},
+    "cache": {},
+    "other-service": {"project": "shop", "service": "tools"},
+    "other-project": {"project": "wiki", "service": "web"},
+    "by-hand": {"project": "shop", "service": "web", "oneoff": "True"},
+    "plain": {},
+}
+
+
+@pytest.fixture
+def disk(tmp_path, monkeypatch):
+    monkeypatch.setattr(boot_guard, "UNITS", tmp_path)
+    for name, text in {"BOOT_ID": "first", "SETTINGS": json.dumps({"data-root": str(tmp_path)})}.items():
+        monkeypatch.setattr(boot_guard, name, tmp_path / name)
+        (tmp_path / name).write_text(text)
+    (tmp_path / "containers/torn").mkdir(parents=True)
+    (tmp_path / "containers/torn/config.v2.json").touch()
+    for name, labels in LABELS.items():
+        (folder := tmp_path / "containers" / name).mkdir()
+        config = {"Labels": {f"{COMPOSE}.{key}": value for key, value in labels.items()} or None}
+        (folder / "config.v2.json").write_text(json.dumps({"Name": f"/{name}", "Config": config}))
+        (folder / "hostconfig.json").write_text('{"Init": true, "RestartPolicy": {"Name": "always"}}')
+    boot_guard.guard("shop@a.service", [Named(DOCKER, project="shop", services=("web",)), Named(DOCKER, "cache")], "")
+    return tmp_path
+
+
+def disarmed(disk):
+    boot_guard.carry_out(GUARD)
+    found = {file.parent.name: json.loads(file.read_text()) for file in disk.rglob("hostconfig.json")}
+    assert all(each["Init"] for each in found.values())
+    return {name for name, each in found.items() if each["RestartPolicy"]["Name"] == "no"}
+
+
+def test_only_a_boot_switches_policies_off_and_only_those_of_the_unit(disk):
+    assert not disarmed(disk)
+    boot_guard.BOOT_ID.write_text("second")
+    assert disarmed(disk) == {"web", "cache"}
+    assert not list(disk.rglob("vigil-*"))
+
+
+def test_a_released_guard_does_nothing(disk):
+    boot_guard.release("shop@a.service")
+    boot_guard.BOOT_ID.write_text("second")
+    assert not list(disk.rglob("vigil-*")) and not disarmed(disk)

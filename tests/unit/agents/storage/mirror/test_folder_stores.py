@@ -1,0 +1,144 @@
+"""A store is told from a log, a lock and an upload by its use. The files and their writers are real."""
+
+from __future__ import annotations
+
+import mmap
+import os
+import random
+import sqlite3
+import zipfile
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import IO
+
+import pytest
+
+from agents.common.formats.mirror_attributes import Loss
+from agents.storage.mirror import database_watch, embedded_databases
+from agents.storage.mirror.local_copy import LocalCopy
+from agents.storage.mirror.scope import Scope
+
+
+class Shop:
+    def __init__(self, top: Path, stack: ExitStack) -> None:
+        self.root, self.stack, self.now = top / "shop", stack, 0.0
+        self.root.mkdir()
+        self.copy = stack.enter_context(
+            closing(LocalCopy(Scope((str(self.root),)), top / "state", 900, lambda _: None))
+        )
+        self.copy.settle()
+        self.copy.lead((1, 1))
+        self.watch = database_watch.DatabaseWatch(self.copy, stack.enter_context(self.copy.journal.feed()))
+
+    def open(self, name: str, mode: str, content: bytes = b"") -> IO[bytes]:
+        (self.root / name).write_bytes(content)
+        os.utime(self.root / name, (0, 0))
+        return self.stack.enter_context((self.root / name).open(mode, buffering=0))
+
+    def look(self, after_s: float = database_watch.OPEN_S) -> list[str]:
+        self.now += after_s
+        for each in self.root.iterdir():  # The kernel's clock may not have moved since the last write.
+            if each.stat().st_mtime > self.now:
+                os.utime(each, (self.now, self.now))
+        self.watch.look(self.now)
+        return [Path(each).name for each in self.copy.notes.stores]
+
+    def presumed(self) -> list[str]:
+        return [Path(each).name for each in embedded_databases.presumed(map(str, self.root.iterdir()), lambda _: None)]
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> Iterator[Shop]:
+    with ExitStack() as stack:
+        yield Shop(tmp_path.resolve(), stack)
+
+
+def test_one_write_shows_a_store_of_any_format_and_it_counts_until_it_is_moved(shop: Shop) -> None:
+    file = shop.open("index", "r+b", b"00000001")
+    assert shop.presumed() == ["index"] and shop.look() == shop.look() == []
+    file.write(b"00000002")
+    assert shop.look() == shop.look(10 * database_watch.UNUSED_S) == ["index"]
+    file.close()
+    assert shop.look() == ["index"]
+    (shop.root / "index").rename(shop.root.parent / "index")
+    assert shop.look() == []
+
+
+def test_a_large_store_needs_no_header_and_an_unused_one_is_forgotten(shop: Shop) -> None:
+    file = shop.open("pages", "r+b", b"x" * 4 * embedded_databases.BLOCK * embedded_databases.MAX_BLOCKS)
+    for number in range(database_watch.BLIND_WRITES):
+        assert shop.look() == []
+        os.pwrite(file.fileno(), b"%d" % number, 100 * embedded_databases.BLOCK)
+    assert shop.look() == ["pages"]
+    file.close()
+    assert shop.look() and not shop.look(database_watch.UNUSED_S)
+
+
+def test_a_mapped_file_is_a_store(shop: Shop) -> None:
+    with mmap.mmap(shop.open("table", "r+b", bytes(8192)).fileno(), 0):
+        shop.look()
+        assert shop.look() == shop.presumed() == ["table"]
+
+
+@pytest.mark.parametrize("journal", ["wal", "delete"])
+def test_an_open_database_is_named_once_before_its_next_write(shop: Shop, journal: str) -> None:
+    with closing(sqlite3.connect(shop.root / "rows")) as database:
+        database.executescript(f"pragma journal_mode={journal}; create table t (x)")
+        shop.look()
+        assert shop.look() == shop.presumed() == ["rows"]
+
+
+@pytest.mark.parametrize(("pause_s", "expected"), [(5, ["rows"]), (3600, [])], ids=["requests", "backups"])
+def test_a_database_that_is_closed_in_between_counts_if_it_is_busy(
+    shop: Shop, pause_s: int, expected: list[str]
+) -> None:
+    for number in range(database_watch.TRANSACTIONS):
+        with closing(sqlite3.connect(shop.root / "rows")) as database:
+            database.execute(f"create table t{number} (x)")
+        found = shop.look(pause_s)
+    assert found == expected
+
+
+@pytest.mark.parametrize("mode", ["ab", "a+b", "wb", "w+b"])
+def test_a_log_is_none_although_it_is_emptied(shop: Shop, mode: str) -> None:
+    file = shop.open("messages", mode)
+    for number in range(1, 5):
+        file.write(b"line %d\n" % number * 3**number)
+        assert shop.look(database_watch.GROWING_S) == shop.presumed() == []
+        if number % 2:
+            os.truncate(shop.root / "messages", 0)
+
+
+@pytest.mark.parametrize("name", ["app.lock", "LOCK", "app.pid", "owner"])
+def test_a_lock_is_none(shop: Shop, name: str) -> None:
+    file = shop.open(name, "r+b")
+    for number in range(3):
+        os.pwrite(file.fileno(), b"%d %d" % (os.getpid() if name == "owner" else 0, number), 0)
+        assert shop.look() == shop.presumed() == []
+
+
+@pytest.mark.parametrize("reserved", [False, True])
+def test_an_upload_is_none(shop: Shop, reserved: bool) -> None:
+    file, dice = shop.open("upload", "w+b"), random.Random(1)
+    file.truncate(4_000_000 * reserved)
+    file.write(b"" if reserved else b"SQLite format 3\0")
+    for _ in range(6):
+        file.write(dice.randbytes(500_001))
+        assert shop.look(database_watch.GROWING_S) == shop.presumed() == []
+
+
+def test_a_new_archive_and_a_file_that_is_saved_again_are_none(shop: Shop) -> None:
+    with zipfile.ZipFile(shop.open("export", "w+b"), "w") as archive:
+        for name in "abc":
+            (shop.root / "settings").write_text(name)
+            with archive.open(name, "w") as member:
+                member.write(b"x" * 5000)
+                assert shop.look() == []
+
+
+def test_any_value_is_a_loss_or_none() -> None:
+    dice = random.Random(1)
+    found = {Loss.parse(" ".join(dice.choices(("n1", "7", "", "1.5", "\0"), k=dice.randrange(5)))) for _ in range(2000)}
+    assert {None, Loss("n1", 7, 7)} <= found
+    assert all(Loss.parse(each.value) == each for each in found if each)

@@ -1,0 +1,81 @@
+"""What status and commands say about the copies of ocf:vigil:Folders."""
+
+from __future__ import annotations
+
+import pytest
+from test_old_data import Paper
+
+from agents.common.formats.replication_lag import ReplicationLag
+from agents.common.formats.replication_record import ReplicationRecord
+from crm.admin.commands.costs import Refused
+from crm.admin.commands.nodes import Standby
+from crm.admin.commands.switchover import Switchover
+from crm.health.alerts.selection import picture_of
+from crm.health.status.read import read
+from crm.policy.replicas.records import FOLDERS
+
+RECORD = ReplicationRecord("x", 1, 1, "n1", ("n2",), False).text()
+
+
+class Flowing(Paper):
+    """Its spare has owed a file for a minute, and gets all others at once."""
+
+    def call(self, method: str, /, **params: object) -> object:
+        if method == "status":
+            return {"measurements": {"data": {"n2": ReplicationLag(1000, lag_s=60, flow_s=0).text()}}}
+        return super().call(method, **params)
+
+
+def mirror(scores: tuple[str, str], conditions: tuple[str, str], record: str = RECORD, **of_n2: str) -> Paper:
+    paper = Flowing(FOLDERS, f'property data_replication: data-copies="{record}"', scores, paths="/srv", service="shop")
+    for node, condition in zip(("n1", "n2"), conditions, strict=True):
+        paper.delay(node, condition)
+    for name, value in of_n2.items():
+        paper.set("n2", f"data-{name}", value)
+    return paper
+
+
+@pytest.mark.parametrize("difference", ["lacking", "withheld"])
+def test_a_planned_move_to_a_spare_that_differs_asks(difference: str) -> None:
+    paper = mirror(("1001", "500"), ("entitled", "partial"), **{difference: "/srv/config.php"})
+    for command in (Standby(("n1",)), Switchover("datas", "n2")):
+        with pytest.raises(Refused, match=r"/srv/config\.php"):
+            paper.do(command)
+    assert "TCP port" not in paper.findings()["replica-behind"]
+    paper.load("location there datas role=Promoted inf: n2")
+    assert paper.roles() == "n1* n2"
+
+
+def test_a_disk_that_cannot_be_written_has_its_own_remedy() -> None:
+    assert "mount it for writing" in mirror(("1001", "1000"), ("entitled", "unwritable")).findings()["replica-behind"]
+
+
+def test_each_store_is_one_finding_and_no_remedy_excludes_its_parts() -> None:
+    stores, trouble = '["/srv/a.db", "/srv/b, c"]', "cannot copy /srv/a.db-wal (it is rewritten all the time)"
+    paper = mirror(("1001", "500"), ("entitled", "partial"), stores=stores, trouble=trouble)
+    paper.set("n1", "data-stores", stores)
+    found = [each for each in read(paper.cib, None, 1).verdict.findings if each.code == "store-in-mirror"]
+    assert [(each.item, each.node, each.is_acceptable) for each in found] == [
+        ("/srv/a.db", "", True),
+        ("/srv/b, c", "", True),
+    ]
+    assert "where-data-belong" in paper.findings()["files-not-copied"] and "--exclude" not in str(paper.findings())
+
+
+def test_the_alerts_know_how_old_the_files_of_a_failover_may_be() -> None:
+    paper = mirror(("1001", "1000"), ("entitled", "entitled"))
+    paper.load("primitive shop ocf:heartbeat:Dummy\ncolocation with inf: shop datas:Promoted")
+    paper.set("n1", "data-loss", "n2 900 12")
+    (shop,) = (each for each in picture_of(paper.cib, None, 1000).services if each.id == "shop")
+    assert (shop.loss, shop.loss_s) == ("Its files may lack the changes of the last 12 s on n2.", 900)
+
+
+def test_copies_that_wait_show_their_differences() -> None:
+    waiting = mirror(("-INFINITY",) * 2, ("overtaken",) * 2, differences="n1 has the deleted file /srv/job")
+    found = waiting.findings()["replica-behind"]
+    assert "n1 has the deleted file /srv/job" in found and "crm protect shop --source NODE" in found
+
+
+def test_a_restored_record_is_told_as_a_doubt() -> None:
+    restored = mirror(("-INFINITY",) * 2, ("uninformed",) * 2, f"{RECORD} restored=true")
+    assert "was the last primary" not in restored.findings()["replica-behind"]

@@ -1,0 +1,64 @@
+"""Which units and cron jobs belong to an application."""
+
+import pytest
+
+from agents.runner import unit_properties
+from agents.services.units import discovery, inspection, state_folders
+from agents.services.units.facts import Unit
+
+SHOP = {"Id": "shop.service", "StateDirectory": "shop", "User": "shopper", "ConsistsOf": "feed.service"}
+OTHERS = {
+    "feed.service": {},
+    "shop-worker.service": {},
+    "shop-migrate.service": {"Type": "oneshot"},
+    "shopping.service": {"ExecStart": "/bin/serve /var/lib/shopping"},
+    "mailer.service": {"User": "shopper"},
+    "shop@second.service": {"User": "shopper"},
+    "nightly.timer": {"Unit": "nightly.service"},
+}
+
+
+@pytest.fixture
+def found(tmp_path, monkeypatch):
+    shown = {name: {"Id": name, **each} for name, each in OTHERS.items()}
+    shown["nightly.service"] = {"Id": "nightly.service", "ExecStart": "/bin/tar cf /backup /var/lib/shop"}
+    files = {
+        **{f"etc/systemd/system/{name}": "" for name in ("shop@.service", *OTHERS)},
+        "etc/cron.d/by-folder": "MAILTO=x\n0 1 * * * root find /var/lib/shop/old -delete",
+        "etc/cron.d/guarded": "@daily shopper systemctl -q is-active shop && report",
+        "etc/cron.d/other": "# 0 1 * * * shopper report\n0 1 * * * root report",
+        "etc/cron.daily/script": "#!/bin/sh\ncd /var/lib/shop\n",
+        "var/spool/cron/crontabs/shopper": "*/5 * * * * report",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(discovery, "ROOT", tmp_path)
+    monkeypatch.setattr(discovery, "has_systemd", lambda: True)
+    monkeypatch.setattr(discovery, "run", lambda *_: "\n".join(f"{each} loaded active" for each in OTHERS))
+    monkeypatch.setattr(inspection, "show", shown.get)
+    monkeypatch.setattr(unit_properties, "show", shown.get)
+    monkeypatch.setattr(inspection, "with_family", lambda name: (Unit(name), [SHOP]))
+    return discovery.belongings("shop.service", ["/var/lib/shop"])
+
+
+def test_companions_share_a_name_a_user_or_a_folder(found):
+    assert found.companions == ["feed.service", "mailer.service", "shop-worker.service", "nightly.timer"]
+
+
+def test_cron_jobs_are_named_until_they_ask_for_the_active_node(found):
+    assert [each.rpartition("/")[2] for each in found.cron_jobs] == ["by-folder", "script", "shopper"]
+
+
+def test_a_folder_behind_a_link_is_state_that_does_not_follow(found, tmp_path, monkeypatch):
+    monkeypatch.setattr(state_folders.State, "_is_data", lambda *_: True)
+    monkeypatch.setattr(state_folders.State, "_is_scratch", lambda *_: False)
+    for name in ("data/site/own", "big", "old"):
+        (tmp_path / name).mkdir(parents=True)
+    links = {"uploads": "../../big", "logs": "../../old", "current": "own", "theme": "/usr/lib", "gone": "/srv/none"}
+    for name, target in links.items():
+        (tmp_path / "data/site" / name).symlink_to(target)
+    followed = [str(tmp_path / "data"), str(tmp_path / "big")]
+    (place,) = discovery.belongings("shop.service", followed[:1]).places
+    assert place.path == followed[1] and place.firm and "site/uploads leads there" in place.why
+    assert not discovery.belongings("shop.service", followed).places

@@ -1,0 +1,122 @@
+"""What `crm protect --folder` decides."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, replace
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from test_protect_plans import Nodes
+
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.storage.mirror.inventory import Content, Stock
+from crm.admin.editing.configuration import Configuration
+from crm.console.forms import protecting
+from crm.workflows.protect import release
+from crm.workflows.protect.folders.request import FolderRequest
+from crm.workflows.protect.folders.resources import mirrors, proposed, write
+from crm.workflows.wizards.recipes import WizardError
+
+SHOP = FolderRequest.of(["/srv/shop/"])
+
+
+class WithFiles(Nodes):
+    def __init__(self, text: str = "") -> None:
+        super().__init__(text)
+        self.files = {"n1": {}, "n2": {"/srv/shop/a": "1"}}
+        self.more: dict[str, Any] = {}
+
+    def call(self, method: str, /, **params: Any) -> Any:
+        if method != "folders.inspect":
+            return super().call(method, **params)
+        if (listed := self.files.get(params["node"])) is None:
+            raise ApiError(errors.UNKNOWN_METHOD, "older")
+        return asdict(
+            Stock(dict.fromkeys(params["paths"].splitlines(), Content(True, len(listed), listed=listed)), **self.more)
+        )
+
+
+def test_a_running_service_gets_folders_without_a_restart_and_gives_them_back() -> None:
+    nodes, odd = WithFiles(), """/srv/it's "a" \\ #1"""
+    nodes.units["n1"] = replace(nodes.units["n1"], problems=["shop needs the file /srv/shop/a, which is missing"])
+    assert not nodes.protect(folders=SHOP).questions
+    nodes.protect(folders=SHOP)
+    assert not nodes.edit.changed
+    nodes.protect(folders=FolderRequest.of([odd]))
+    assert mirrors(nodes.edit.root)[0].listed("paths") == ("/srv/shop", odd)
+    release.plan(nodes, edit := Configuration(nodes.edit.root), "shop")
+    assert "shop" not in edit.text()
+
+
+def test_the_consoles_form_makes_the_same_command() -> None:
+    nodes = WithFiles()
+    nodes.edit = Configuration(nodes.edit.root)
+    form = protecting.protect(SimpleNamespace(target=nodes, cib=nodes.edit.base))
+    work = form.write(nodes.edit, {"units": "shop", "folders": "'/srv/my shop' /etc/shop", "source": "n2"})
+    assert work.line == "crm protect shop.service --folder '/srv/my shop' --folder /etc/shop --source n2"
+
+
+@pytest.mark.parametrize("field", ["stores", "open_sqlite"], ids=["present", "0.4.0"])
+@pytest.mark.parametrize("text", ["", "primitive shop ocf:heartbeat:Dummy"])
+def test_a_store_is_a_warning_that_stops_no_script(field: str, text: str) -> None:
+    nodes = WithFiles(text)
+    nodes.more = {field: ["/srv/shop/a"]}
+    work = nodes.protect(folders=SHOP)
+    assert "/srv/shop/a is a store" in work.warnings[-1] and "needs --data" in work.doubt and not work.questions
+    assert not WithFiles(text).protect(folders=SHOP).doubt
+
+
+def test_different_files_need_a_choice() -> None:
+    nodes = WithFiles()
+    nodes.files["n1"] = {"/srv/shop/a": "2"}
+    with pytest.raises(WizardError, match="different on n2 and n1: /srv/shop/a"):
+        nodes.protect(folders=SHOP)
+    assert "shop will run on n1 instead of n2." in nodes.protect(folders=replace(SHOP, source="n1")).questions
+
+
+def test_resources_that_were_configured_by_hand_get_a_port_each() -> None:
+    nodes = WithFiles("primitive web ocf:heartbeat:Dummy\nprimitive wiki ocf:heartbeat:Dummy")
+    nodes.protect("web", folders=SHOP)
+    with pytest.raises(WizardError, match="follows web already"):
+        nodes.protect("wiki", folders=FolderRequest.of(["/srv"]))
+    nodes.protect("wiki", folders=FolderRequest.of(["/srv/wiki"]))
+    nodes.protect("web", folders=FolderRequest.of(removed=["/srv/shop"]))
+    assert [(each.service, each.parameters["port"]) for each in mirrors(nodes.edit.root)] == [("wiki", "5471")]
+
+
+@pytest.mark.parametrize(
+    ("wish", "text"),
+    [
+        (FolderRequest.of(["shop"]), "expected an absolute path"),
+        (FolderRequest.of(["/etc"]), "each node needs its own"),
+        (FolderRequest.of(["/srv", "/srv/a"]), "is part of /srv"),
+        (replace(SHOP, reload_on=("/etc/x",)), "expected a path in /srv/shop"),
+        (replace(SHOP, source="n9"), "the source is n9"),
+        (FolderRequest.of(source="n1"), "has no folders"),
+    ],
+)
+def test_mistakes_are_refused(wish: FolderRequest, text: str) -> None:
+    with pytest.raises(WizardError, match=text):
+        WithFiles().protect(folders=wish)
+
+
+def test_two_plans_of_one_moment_get_different_ports() -> None:
+    edit = WithFiles().edit
+    for each in [proposed(edit.root, name) for name in ("web", "wiki")] * 2:
+        write(edit, each, ())
+    assert [each.parameters["port"] for each in mirrors(edit.root)] == ["5470", "5471"]
+
+
+def test_an_older_node_is_named() -> None:
+    nodes = WithFiles()
+    del nodes.files["n1"]
+    with pytest.raises(WizardError, match="n1 runs an earlier version"):
+        nodes.protect(folders=SHOP)
+
+
+def test_the_folder_of_a_dynamic_user_is_replaced_by_its_real_path_in_all_options() -> None:
+    wish = FolderRequest.of(["/var/lib/dyn", "/var/lib/dyn2"], exclude=["*.tmp", "/var/lib/dyn/cache"])
+    real = wish.leading_to({"/var/lib/dyn": "/var/lib/private/dyn"})
+    assert real == FolderRequest(("/var/lib/private/dyn", "/var/lib/dyn2"), (), ("*.tmp", "/var/lib/private/dyn/cache"))

@@ -1,0 +1,136 @@
+"""What `crm protect` proposes, and who accepts it."""
+
+import sys
+from dataclasses import asdict
+from types import SimpleNamespace
+
+import pytest
+from test_protect_plans import IP, Nodes
+
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from agents.common.version import VERSION
+from agents.services.units.facts import Belongings, Place
+from crm.admin.editing.configuration import Configuration
+from crm.console.drafts import Draft, examine
+from crm.console.forms.entries import Entries, form_for
+from crm.console.html import Html
+from crm.console.pages.action import DISTURBING, WORDS, place
+from crm.shell.run_workflow import Dialog
+from crm.workflows.driver.plan import Offer, Work
+from crm.workflows.protect import proposal
+from crm.workflows.protect.folders.request import FolderRequest
+from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.wizards.recipes import WizardError
+
+
+class Discovering(Nodes):
+    def __init__(self, **companions):
+        super().__init__()
+        self.companions, self.lacking, self.is_old = companions, (), False
+
+    def call(self, method, /, **params):
+        if method == "status":
+            return {"node": "n1", "releases": {"n1": VERSION, "n2": VERSION}}
+        if method != "application.discover":
+            return super().call(method, **params)
+        if self.is_old:
+            raise ApiError(errors.UNKNOWN_METHOD, method)
+        return {unit: asdict(self.of(unit, params["node"])) for unit in params["units"].split()}
+
+    def of(self, unit, node):
+        companions = self.companions.get(unit.partition(".")[0], ())
+        return Belongings(companions=companions, installed=(node, unit) not in self.lacking, running=node == "n2")
+
+    def propose(self, unit="shop", *, accepted=False, **options):
+        self.edit = Configuration(self.edit.root)
+        return proposal.plan(self, self.edit, ProtectRequest.of([unit], IP, **options), accepted=accepted)
+
+
+def test_a_call_sets_up_what_it_names_until_the_proposal_is_accepted():
+    nodes = Discovering(shop=["worker.service", "mariadb.service", "here.timer"], worker=["shop.service", "w.timer"])
+    nodes.lacking = [("n1", "here.timer")]
+    assert nodes.propose().offer.line == f"crm protect shop.service worker.service w.timer --ip {IP}"
+    assert "worker" not in nodes.edit.text()
+    assert nodes.propose(accepted=True).offer is None
+    assert "group shop shop-ip shop.service worker.service w.timer" in nodes.edit.text()
+    assert nodes.propose().offer is None and not nodes.edit.changed
+
+
+def test_an_older_node_only_prevents_the_proposal():
+    nodes = Discovering()
+    nodes.is_old = True
+    with pytest.raises(WizardError, match="earlier version"):
+        nodes.propose(accepted=True)
+    assert nodes.propose().offer is None and "shop.service" in nodes.edit.text()
+
+
+def test_a_test_stays_text_and_can_be_removed():
+    nodes, test = Discovering(), """shop --check "$X" '#ü'"""
+    nodes.propose(test=test)
+    nodes.propose()
+    assert nodes.edit.root.xpath("//group/meta_attributes/nvpair[@name='settings-test']/@value") == [test]
+    assert nodes.protect(test="").line == "crm protect shop --test ''" and "settings-test" not in nodes.edit.text()
+
+
+def proposed(active, spare=(), typed=(), unit="shop.service", **more):
+    found = {"n1": {unit: Belongings(active, running=True, **more)}, "n2": {unit: Belongings(spare)}}
+    return proposal.judge(ProtectRequest((unit,), folders=FolderRequest.of(typed)), found, "n1", (), has_address=True)
+
+
+@pytest.mark.parametrize(
+    ("place", "spare", "is_proposed"),
+    [
+        ({"firm": True}, "", True),
+        ({"writable": True}, "", True),
+        ({"digest": "a"}, "b", True),
+        ({"digest": "a", "written": True}, "a", False),
+        ({"digest": "a", "has_code": True}, "b", False),
+    ],
+)
+def test_state_is_proposed_and_deployed_code_is_not(place, spare, is_proposed):
+    found = proposed([Place("/srv/a", "", **place)], [Place("/srv/a", "", digest=spare)])
+    assert found.wish.folders.words == ["--folder", "/srv/a", "--source", "n1"] * is_proposed
+
+
+def test_proposed_folders_never_contain_each_other():
+    places = [Place(each, "", firm=True) for each in ("/srv/a/b", "/srv/a", "/srv/a-2", "/opt/c/d")]
+    assert proposed(places, typed=["/srv/a/x", "/opt/c"]).wish.folders.added == ("/opt/c", "/srv/a", "/srv/a-2")
+
+
+def test_the_files_of_a_database_are_left_to_its_wizard():
+    assert not proposed([Place("/var/lib/mysql", "", firm=True)], unit="mariadb.service").gaps
+
+
+def test_cron_jobs_and_names_of_hosts_are_left_to_the_user():
+    host, job = proposed([], with_host_name=["/var/lib/q/q@n1"], cron_jobs=["/etc/cron.d/shop"]).left
+    assert "/var/lib/q/q@n1" in host and "/etc/cron.d/shop" in job and "is-active shop.service &&" in job
+
+
+@pytest.mark.parametrize(
+    ("terminal", "force", "answer", "is_taken"),
+    [(True, False, "yes", True), (True, False, "", False), (True, True, "y", False), (False, False, "y", False)],
+)
+def test_only_the_yes_of_a_person_takes_an_offer(monkeypatch, terminal, force, answer, is_taken):
+    for stream in (sys.stdin, sys.stdout):
+        monkeypatch.setattr(stream, "isatty", lambda: terminal)
+    said = []
+    shell = SimpleNamespace(warn=said.append, ask=lambda _: answer, force=force, preview=False)
+    taken = Dialog(shell).propose(Work("shop", "", offer=Offer("crm protect shop worker", print)))
+    assert (taken is print, said) == (is_taken, ["Proposed command:  crm protect shop worker"])
+
+
+def test_the_console_shows_the_proposal_as_text_and_its_field_accepts_it():
+    nodes = Discovering(shop=["worker.service"])
+    cib = nodes.edit.root
+
+    def page(**values):
+        entries = Entries("protect")
+        entries = entries.in_form(form_for(nodes, cib, entries))
+        typed = entries.with_values({**entries.shown, "units": "shop", "check": "test 1 '<' 2", **values})
+        found = examine(nodes, cib, Draft(entries=typed))
+        return found.work.line, Html().parts("draft.parts.html").findings(found, WORDS, place, DISTURBING)
+
+    line, text = page()
+    assert "worker" not in line and "<code>crm protect shop.service worker.service" in text and "&lt;" in text
+    assert "worker" in page(proposal="yes")[0]
