@@ -121,7 +121,7 @@ soak: setup ## further seeds of the simulator on all cores, for MINUTES and from
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed
 
-WITH_LABS := env -u PYTHONDONTWRITEBYTECODE -u PYTHONUNBUFFERED PYTHONPATH=tests/integration:tests $(BIN)/python
+WITH_LABS := env -u PYTHONDONTWRITEBYTECODE -u PYTHONUNBUFFERED PYTHONPATH=tests/integration:tests/integration/support:tests $(BIN)/python
 
 data-faults: setup ## random faults around a database or a folder; see OPTIONS=--help
 	$(WITH_LABS) -m data_faults $(or $(OPTIONS),postgresql)
@@ -153,9 +153,10 @@ site: setup ## the manual as HTML, in build/site
 proto: setup ## the code of cluster.proto, for clients and gateway
 	$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. crm/api/proto/cluster.proto
 
-check: setup ## format, lint and types
+check: setup ## format, lint, layers and types
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
+	$(BIN)/lint-imports --no-logo
 	$(BIN)/mypy
 	MYPYPATH=tests/scenarios/policy $(BIN)/mypy --explicit-package-bases tests/scenarios/policy
 
@@ -175,4 +176,4 @@ deb: setup ## the packages for the Python of this system
 	install/deb/build-pacemaker
 
 clean: ## delete .venv and all that was built
-	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis

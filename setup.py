@@ -44,15 +44,17 @@ class WheelWithPrograms(bdist_wheel):
 
 class ModulesWithManual(build_py):
     def run(self) -> None:
-        """Also copy the pages to where `crm help` reads them (crm/admin/manual/topics.py)."""
+        """Also copy the pages to where `crm help` reads them (crm/admin/manual/topics.py), and former files."""
         super().run()
         if not self.editable_mode:
-            pages = Path(self.build_lib, "crm/manual/pages")
+            pages = Path(self.build_lib, "crm/admin/manual/pages")
             shutil.rmtree(pages, ignore_errors=True)  # An earlier build may have pages that are gone.
             for page in Path("docs").rglob("*.md"):
                 copy = pages / page.relative_to("docs")
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(page, copy)
+            # A keeper outlives an upgrade. Up to 0.5.0 it loads these files late, and knows no table of former paths.
+            shutil.copytree("install/former", self.build_lib, dirs_exist_ok=True)
 
 
 def data_files() -> list[tuple[str, list[str]]]:

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from messaging.wire import keyring
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "tests/integration"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests/integration/support"))
 from folder_nodes import Node
 
 PER_FOLDER = 100

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Compares the CPU time of `crm status` between packages.
 
-Usage, as root: PYTHONPATH=tests/integration:tests python benchmarks/packages.py FIRST.deb OTHER.deb ...
+Usage, as root:
+
+    PYTHONPATH=tests/integration:tests/integration/support:tests python benchmarks/packages.py FIRST.deb OTHER.deb ...
 
 Each package runs a node with ten resources, on a machine with this host's system. The machines take turns, so that
 other work affects all alike. The time is that of all processes of Vigil: the command, the warm process and the daemons.

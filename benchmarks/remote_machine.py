@@ -34,7 +34,7 @@ FIRST_PORT = 43121
 LIMIT_S = 60.0
 PROFILED = """
 import cProfile, sys, time
-from crm.daemon.remote import command, station
+from crm.daemon.remote import command, server
 profile = cProfile.Profile(time.process_time)
 profile.runcall(command.main, sys.argv[2:])
 profile.dump_stats(sys.argv[1])

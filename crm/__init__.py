@@ -1,12 +1,25 @@
 """Vigil: a Pacemaker-style cluster resource manager.
 
-The packages form four layers. docs/internals/architecture.md says what each one may import.
+The packages are layers. Each imports only those above it in this list, and `agents`, `messaging` and `fencing`.
 
-operators  shell, tools, client, lab; they use commands, editing, verbs, why, rehearsal, and the set-ups on the nodes
-           (work, protect, wizards, fence_setup, drill, alone, keepalived)
-daemons    daemon, remote, gateway, console; simulator runs the daemon in a made-up world
-cores      cib, policy, controller, executor, interlock, attributes, conditions, fitness, health, alerts, events, api
-below      the packages messaging, agents and fencing, beside this one
+    config     vigil.toml, certificates, and what each release knows
+    cib        the document with the configuration and the status
+    api        the local API, and the messages of the network API
+    client     the network API for programs
+    policy     the policy engine
+    core       the state machines of a member
+    admin      reads and changes a cluster
+    health     from a check to a finding, a status and an alert
+    forecast   what would happen, and why
+    workflows  procedures of several steps
+    daemon     connects the cores with sockets, files and processes
+    console    the web console
+    shell      all command lines
+    simulator  runs the daemons in a deterministic world
+
+Read `policy.schedule` first. docs/internals/architecture.md has the picture.
 """
+
+import agents  # noqa: F401 - it keeps the former paths of this package's modules working
 
 __version__ = "0.5.0"

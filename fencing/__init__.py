@@ -1,5 +1,9 @@
-"""All decisions about fencing. Except for `poison/` and `plugins/`, there is no I/O here.
+"""The decisions about fencing, and Vigil's own fence agents.
 
 Read `core` first. `devices` and `topology` say which device can fence which node, `plan` puts them in order, and
-`history` records the results. `crm.daemon.fencing` runs the fence agents.
+`history` records the results. These modules have no I/O: `crm.daemon.fencing` runs the fence agents.
+
+The fence agents do have I/O. They are `plug/`, `poison/`, `libvirt_hosts` and the programs in `plugins/`.
 """
+
+import agents  # noqa: F401 - it keeps the former paths of this package's modules working

@@ -179,7 +179,7 @@ class MessagingClient:
         await self._writer.drain()
 
     async def query(self, name: str, **parameters: Any) -> dict[str, Any]:
-        """Ask for `status`, `links` or `quorum.votes`.
+        """Ask for `status`, `links` or `quorum`.
 
         Raise QueryFailed if the daemon refuses, or ConnectionError if it is gone.
         """

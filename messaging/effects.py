@@ -129,7 +129,10 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class WishMade:
-    """An operator requests to change whose votes count. `messaging.daemon.electorate_requests` has checked the request."""
+    """An operator requests to change whose votes count.
+
+    `messaging.daemon.electorate_requests` has checked the request.
+    """
 
     wish: Wish
 

@@ -1,7 +1,8 @@
 """The interface of messaging to crm: views, ordered messages, and their results.
 
-These types are everything that the messaging daemon and crm exchange. They only hold values. `messaging.membership.views` has
-the rules for views, `messaging.membership.ordering` those for messages, and `messaging.quorum.votes` those for the verdict.
+These types are everything that the messaging daemon and crm exchange. They only hold values.
+`messaging.membership.views` has the rules for views, `messaging.membership.ordering` those for messages, and
+`messaging.quorum.votes` those for the verdict.
 
 These rules are true for every view, at every member that installs it:
 
@@ -204,8 +205,8 @@ READ_ONLY = "of this node is read-only"
 
 @dataclass(frozen=True, slots=True)
 class RisksChanged:
-    """The risks that would cost the quorum at the next fault (`messaging.quorum.risks`), one sentence each. Empty when there
-    are none.
+    """The risks that would cost the quorum at the next fault (`messaging.quorum.risks`), one sentence each. Empty when
+    there are none.
     """
 
     texts: tuple[str, ...]

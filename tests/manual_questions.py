@@ -5,7 +5,7 @@ from pathlib import Path
 
 from crm.admin.manual import index, search
 
-FOLDER = Path(__file__).parent / "unit/manual"
+FOLDER = Path(__file__).parent / "unit/crm/admin/manual"
 ODD = ("", "the", "constructor __proto__", "<img src=x> (", "Größe İ", "unins", "watchdgo", "won’t start", "node " * 99)
 
 

@@ -14,6 +14,7 @@ import os
 import textwrap
 from collections import Counter
 from collections.abc import Generator
+from pathlib import Path
 from typing import Any
 
 import needs
@@ -52,8 +53,12 @@ def missing_for(item: pytest.Item) -> list[str]:
     return [need for need in needs_of(item) if not needs.has(need)]
 
 
+def _has_long_tests(folder: Path) -> bool:
+    return folder.name in LONG_FOLDERS or folder.parent.name == "integration"
+
+
 def part_of(item: pytest.Item) -> str:
-    in_long_folder = item.path.parent.name in LONG_FOLDERS and not item.get_closest_marker("basic")
+    in_long_folder = _has_long_tests(item.path.parent) and not item.get_closest_marker("basic")
     if item.get_closest_marker("extended") and not item.get_closest_marker("workload"):
         return "extended"
     return "ci" if in_long_folder or item.get_closest_marker("long") or needs_of(item) else "basic"

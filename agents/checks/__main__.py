@@ -11,19 +11,19 @@ from agents.checks.problem import Unmet
 from agents.checks.protocol import serve
 
 _MODULES: Final = {
-    Topic.UNIT: "applications",
-    Topic.ADDRESS: "applications",
-    Topic.FOLDERS: "mirrors",
-    Topic.MACHINE: "guests",
-    Topic.DOMAIN: "guests",
-    Topic.CONTAINER: "guests",
-    Topic.DATABASE: "databases",
+    Topic.UNIT: "agents.services.units.checks",
+    Topic.ADDRESS: "agents.services.units.checks",
+    Topic.FOLDERS: "agents.storage.mirror.checks",
+    Topic.MACHINE: "agents.services.guests.checks",
+    Topic.DOMAIN: "agents.services.guests.checks",
+    Topic.CONTAINER: "agents.services.guests.checks",
+    Topic.DATABASE: "agents.databases.checks",
 }
-"""Each has a function with the name of the topic."""
+"""Each has a function with the name of the topic. They lie in higher layers, so they are loaded by name."""
 
 
 def inspect(check: Check) -> Result:
-    found: Result = getattr(import_module(f"agents.checks.{_MODULES[Topic(check.kind)]}"), check.kind)(check)
+    found: Result = getattr(import_module(_MODULES[Topic(check.kind)]), check.kind)(check)
     lasting = (each for each in found.obstacles if each.code is not Unmet.NOT_NOW)
     obstacles = [each for each in lasting if not (each.code is Unmet.PATH_MISSING and _comes_later(check, each.path))]
     return replace(

@@ -3,4 +3,4 @@
 from pathlib import Path
 from typing import Final
 
-CODE_ROOT: Final = Path(__file__).resolve().parents[1]
+CODE_ROOT: Final = Path(__file__).resolve().parents[2]

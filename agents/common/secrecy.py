@@ -8,7 +8,8 @@ path of a webhook is such a part, because whoever knows it can post there.
 `spans` finds credentials in any text by their surroundings. An agent may also print a secret without surroundings, so
 `covered` takes the known values, too. Hiding is for display: decisions and comparisons use the real values.
 
-This module has no I/O. `agents.runner.private_parameters` asks the agents, and `crm.admin.verbs.secrecy` applies the rule to a CIB.
+This module has no I/O. `agents.runner.private_parameters` asks the agents, and `crm.admin.verbs.secrecy` applies the
+rule to a CIB.
 """
 
 from __future__ import annotations
@@ -68,7 +69,7 @@ _NAMED_WEBHOOK: Final = re.compile(
 )
 _ALERT: Final = re.compile(r"^[ \t]*alert[ \t](?:[^\n\\]|\\.|\n[ \t])*", re.MULTILINE | re.DOTALL)
 _RECIPIENT: Final = re.compile(rf"""\sto[\s\\{{]+(?:value=)?["']?{_URL}""")
-"""A recipient in the statement `agents.services.alert_senders` of the configure language."""
+"""A recipient in the statement `alert` of the configure language."""
 _NVPAIR: Final = re.compile(r"""<nvpair(?:\s+[\w-]+=(?:"[^"<]*"|'[^'<]*'))+""")
 _ATTRIBUTE: Final = re.compile(r"""\s([\w-]+)=(["'])(.*?)\2""", re.DOTALL)
 

@@ -1,8 +1,8 @@
 """ocf:vigil:Replication: measures how far a standby of Redis, MariaDB or MySQL is behind its primary.
 
 Theory of operation. A standby cannot know what it has not received: behind a slow link, it reports no delay. So the
-instance beside the primary publishes the primary's position (`agents.common.formats.replication_lag`), and the others compare with it. A
-standby follows if it reaches that position. Otherwise its delay is the time since it last did.
+instance beside the primary publishes the primary's position (`agents.common.formats.replication_lag`), and the others
+compare with it. A standby follows if it reaches that position. Otherwise its delay is the time since it last did.
 
 Each change of a public attribute makes the cluster decide again, so the delay is rounded up to a few steps. Each
 monitor writes the attributes, because the cluster forgets them when its daemons restart.

@@ -4,7 +4,7 @@ Each instance has a background process, the keeper. The agent's actions only sta
 
 | module | job |
 |---|---|
-| `agents.common.formats.replication_record` | what the cluster stores about the copies. The policy engine reads it, too |
+| `agents.common.formats.replication_record` | what the cluster stores about the copies |
 | `agents.common.formats.replica_status` | what `crm database` reads about a copy |
 | `facts` | what a node notes on its disk, tells the others, and sees of its copy |
 | `rules` | the safety protocol (sans-I/O). Read this first |
@@ -13,7 +13,7 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `loop`, `clock`, `decision_log` | the loop of every keeper, its time, and the reasons in its log |
 | `database_keeper`, `background_repair`, `election` | the keeper's loop, its repairs, and the votes for a promotion |
 | `promotion` | the order of a promotion, and of giving it back |
-| `set_aside`, `agents.common.process.tool_errors` | the place for former data and the room for a copy; the first error of a tool |
+| `set_aside` | the place for former data, and the room for a copy |
 | `http_checks` | HTTP for load balancers |
 | `cluster` | the record and the node attributes, through the local API |
 | `files`, `account` | the notes, and the owner of the data |

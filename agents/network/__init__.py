@@ -1,0 +1,4 @@
+"""The agents for load balancers (`director`), routed addresses (`routing`) and VRRP (`vrrp`).
+
+The three packages are independent. Read `director.agent` first.
+"""

@@ -81,7 +81,7 @@ async def systemd_units(paths: AgentPaths) -> list[str]:
 
 
 def agents_of(paths: AgentPaths, standard: str, provider: str = "") -> list[str]:
-    """Return the agents of a class and provider. Without a provider, `standards.ocf` has the agents of all providers."""
+    """Return the agents of a class and provider. Without a provider, `ocf` has the agents of all providers."""
     match standard:
         case Standard.OCF:
             chosen = [provider] if provider else providers(paths)

@@ -1,9 +1,9 @@
 """Defines what each class of agents implements: the command for an operation, and the meaning of its exit code.
 
-Theory of operation. Each of `standards.ocf`, `standards.lsb`, `systemd.units` and `standards.stonith` is a `Convention`. It converts an operation to a
-`Command`, or directly to a result if there is nothing to run. It converts an `Ended` to a result in OCF terms. It
-starts no processes. The runner does everything else for all classes. Errors before an agent even runs are converted
-here.
+Theory of operation. Each of `standards.ocf`, `standards.lsb`, `systemd.units` and `standards.stonith` is a
+`Convention`. It converts an operation to a `Command`, or directly to a result if there is nothing to run. It converts
+an `Ended` to a result in OCF terms. It starts no processes. The runner does everything else for all classes. Errors
+before an agent even runs are converted here.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
 """Runs operations of agents, and returns their results.
 
-Theory of operation. The class of the agent selects a convention (`standards.ocf`, `lsb`, `systemd.units`, `standards.stonith`), which makes the
-command and interprets its exit code. Everything else is the same for all classes, and is in this module: the process,
-the time limit, the record of running agents, and the result if a program cannot be started. `run` never raises an
-exception because of an agent. A missing agent, a wrong parameter and a crash are results.
+Theory of operation. The class of the agent selects a convention (`standards.ocf`, `lsb`, `systemd.units`,
+`standards.stonith`), which makes the command and interprets its exit code. Everything else is the same for all classes,
+and is in this module: the process, the time limit, the record of running agents, and the result if a program cannot be
+started. `run` never raises an exception because of an agent. A missing agent, a wrong parameter and a crash are
+results.
 
 The runner has no queue. Its caller decides what may run at the same time. The executor runs one operation for each
 resource. `MAX_AT_ONCE` is the only limit here. It prevents that many probes start a thousand shells at once. Recurring

@@ -8,7 +8,8 @@ one monitor, and missing news costs one interval.
   The end of a wrapper's part is news, too (`agents.runner.systemd.parts`).
 * Agents that use `agents.sdk.Daemon` have a pid file with a known name. A pidfd becomes readable when that process
   ends.
-* An ocf:vigil:Check with the parameter `link` gets the same news when that link is lost (`agents.common.net.link_events`).
+* An ocf:vigil:Check with the parameter `link` gets the same news when that link is lost
+(`agents.common.net.link_events`).
 
 Other agents are not watched. Log rotation and packages restart their daemons, and nothing tells that from a crash.
 """

@@ -6,7 +6,8 @@ node fails. systemd ends such workers (systemd.kill(5), KillMode=), and so does 
 
 It must never end a healthy daemon that an agent has started for others, such as iscsid. So all of this must be true:
 
-- An operation of this resource has started the process. All its descendants inherit a mark (`agents.runner.process.marked`).
+- An operation of this resource has started the process. All its descendants inherit a mark
+  (`agents.runner.process.marked`).
 - The leader of the process's session was alive after a successful monitor. It has ended before the stop began, and no
   monitor has succeeded without it.
 - The stop has succeeded.

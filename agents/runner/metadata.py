@@ -5,7 +5,8 @@ time limit, but in an environment without a resource. The XML parser loads and e
 incomplete, so missing parts get the defaults of the standard. Only a text that is no XML, or describes nothing, is an
 error. `Descriptions` caches them while the agent's file is unchanged.
 
-Classes without meta-data (`standards.lsb`, `systemd.units`) get a generated description with no parameters and the usual actions.
+Classes without meta-data (`standards.lsb`, `systemd.units`) get a generated description with no parameters and the
+usual actions.
 
 `check_parameters` compares configured parameters with the description, and reports all problems together.
 """

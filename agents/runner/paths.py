@@ -26,7 +26,7 @@ SHIPPED_ALERTS: Final = AGENTS_DIR / "alerts"
 SHIPPED_FENCE: Final = CODE_ROOT / "fencing" / "plugins"
 STAND_INS: Final = {
     ("pacemaker", "controld"): SHIPPED_OCF / "DLM",
-    ("pacemaker", "remote"): AGENTS_DIR / "built_in/remote",
+    ("pacemaker", "remote"): AGENTS_DIR / "runner/built_in/remote",
 }
 """Agents that come only with Pacemaker's daemons, and our agents that run if they are not installed."""
 

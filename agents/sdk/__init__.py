@@ -1,5 +1,7 @@
 """Framework for OCF agents in Python. It implements the OCF standard, so that an agent needs only a few lines.
 
+Read `agent` first.
+
     from agents.sdk import Agent, Daemon, State, parameter
 
     class Counter(Agent):

@@ -1,8 +1,9 @@
 """Writes the trace of a Python agent: its parameters, each line that it runs, its exceptions, and its result.
 
-`agents.runner.trace` has opened the file. An agent may read a secret from anywhere, and change its form. So the trace has no
-values of variables, no arguments or output of programs, and no texts of exceptions that the agent handles. The exit
-reason, the parameters and the source lines go through `agents.common.secrecy`. A trace never changes the result of an action.
+`agents.runner.trace` has opened the file. An agent may read a secret from anywhere, and change its form. So the trace
+has no values of variables, no arguments or output of programs, and no texts of exceptions that the agent handles. The
+exit reason, the parameters and the source lines go through `agents.common.secrecy`. A trace never changes the result of
+an action.
 """
 
 from __future__ import annotations

@@ -1,1 +1,4 @@
-"""Shipped agents that are written with `agents.sdk`. The cluster finds them by the files in `agents/ocf`."""
+"""What a node does for systemd units (`units`) and for virtual machines and containers (`guests`).
+
+The loose files are small agents, which the scripts in `agents/ocf` and `agents/alerts` start. Read `process` first.
+"""

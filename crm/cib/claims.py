@@ -1,4 +1,5 @@
-"""Applies the table of `agents.common.known_agents` to a primitive: finds its row, and the folders, ports or addresses that it has.
+"""Applies the table of `agents.common.known_agents` to a primitive: finds its row, and the folders, ports or addresses
+that it has.
 
 Each value has one spelling here, so that callers can compare texts.
 """

@@ -1,9 +1,9 @@
 """The grammar of the configuration: its elements, their attributes, and their possible children.
 
-Theory of operation. This module only has data: one `Element` for each kind, which `crm.cib.validation.verify` reads. The grammar
-accepts everything that one of the schemas pacemaker-1.0 to pacemaker-4.0 accepts, including old spellings, which
-`crm.cib.schema` upgrades. `obsolete` has the present form of an old kind. One tag can have several kinds, depending on
-its place: `rule` in a location constraint is not the same as elsewhere.
+Theory of operation. This module only has data: one `Element` for each kind, which `crm.cib.validation.verify` reads.
+The grammar accepts everything that one of the schemas pacemaker-1.0 to pacemaker-4.0 accepts, including old spellings,
+which `crm.cib.schema` upgrades. `obsolete` has the present form of an old kind. One tag can have several kinds,
+depending on its place: `rule` in a location constraint is not the same as elsewhere.
 
 References are a part of the grammar: an attribute has the set of tags that it may refer to.
 """

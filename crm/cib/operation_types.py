@@ -80,7 +80,7 @@ class Operation:
 
     @property
     def author(self) -> tuple[tuple[str, str], ...]:
-        """The stamp, also of a change that does not write it into the document (`crm.cib.replication.record_changes`)."""
+        """The stamp, also of a change that leaves it out of the document (`crm.cib.replication.record_changes`)."""
         return self.stamp or (self.steps[0].stamp if self.steps else ())
 
 
@@ -109,7 +109,8 @@ class Refusal:
 
 
 Check = Callable[[Editor], Sequence[ReportItem]]
-"""A function that checks the changes of an operation and returns problems, such as `crm.cib.validation.verify.check_changes`.
+"""A function that checks the changes of an operation and returns problems, such as
+`crm.cib.validation.verify.check_changes`.
 
 If one of the problems is an error, the operation is refused.
 """

@@ -7,7 +7,8 @@ default.
 
 Rules need a time. A client passes its own. The members' clocks and time zones differ, but their controllers and
 interlocks must agree with the DC's decision. So the DC records which rules hold at its time
-(`crm.cib.records.rules_in_effect`), and the daemons read with `Reader.agreed`, which uses this record in place of a clock.
+(`crm.cib.records.rules_in_effect`), and the daemons read with `Reader.agreed`, which uses this record in place of a
+clock.
 
 A `Reader` remembers what it has looked up. Make a new one after a change of the document.
 """

@@ -1,5 +1,7 @@
 """Control a Vigil cluster from Python programs on any machine. See docs/guide/remote-administration.md.
 
+Read `cluster` first.
+
     from crm.client import Cluster
 
     with Cluster("n1,n2") as cluster:

@@ -5,8 +5,9 @@ Such a file has a key, its certificate and the cluster's authorities (PEM). Only
     crm cluster certificate alice --output alice.pem     a member makes one (`issue`, `write`)
     crm --host n1 --certificate alice.pem status         whoever has it uses it (`load`)
 
-`python -m crm.config.credentials KEY_FILE ROLE NAME [HOST]...` prints one. Other processes can run this command instead of
-loading the libraries for certificates. The ROLE `authority` prints the certificate with which browsers trust the hosts.
+`python -m crm.config.credentials KEY_FILE ROLE NAME [HOST]...` prints one. Other processes can run this command instead
+of loading the libraries for certificates. The ROLE `authority` prints the certificate with which browsers trust the
+hosts.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Say which release of Vigil first knew an agent, a parameter, an option or an order.
 
 Theory of operation. An older node ignores what it does not know, or fails on it, and cannot be asked about it. So this
-table names all that came after the first release, and `crm.admin.verbs.version_gate` compares it with the release of each node.
-`tests/unit/test_release_table.py` fails if the source offers something new that has no row.
+table names all that came after the first release, and `crm.admin.verbs.version_gate` compares it with the release of
+each node. `tests/unit/test_release_table.py` fails if the source offers something new that has no row.
 
 A new method of the daemon needs no row. An older node answers `unknown-method`, and `too_old` has the sentence for it.
 """

@@ -1,8 +1,8 @@
 """Parse the `crm` commands that the buttons of the console stand for.
 
 Theory of operation. A page has no actions of its own. It has command lines, such as `crm resource move web n2 2h`, and
-`understand` finds the value of `crm.admin.commands` for each. The page shows its review, and applies it when the user agrees.
-So users learn the commands from the console, and each proposal of `crm why` can be a button.
+`understand` finds the value of `crm.admin.commands` for each. The page shows its review, and applies it when the user
+agrees. So users learn the commands from the console, and each proposal of `crm why` can be a button.
 """
 
 from __future__ import annotations

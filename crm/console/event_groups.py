@@ -1,8 +1,9 @@
 """Group events into stories: each one has everything that one cause has led to, on all nodes.
 
-Theory of operation. Each record of the event log contains its cause (`crm.core.events.causes`). Records with the same cause
-are one story. Its first important record gives the title. Equal records from several nodes are one step. If a node
-died, the story begins with its last heartbeat, because its services were away from then on. This module has no I/O.
+Theory of operation. Each record of the event log contains its cause (`crm.core.events.causes`). Records with the same
+cause are one story. Its first important record gives the title. Equal records from several nodes are one step. If a
+node died, the story begins with its last heartbeat, because its services were away from then on. This module has no
+I/O.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Describes records of the event log for readers who have never operated a cluster.
 
-Theory of operation. `crm.core.events.words` has the sentences of the log, with technical terms. This module replaces the
-sentences that newcomers may misunderstand. All other records keep the sentence of the log. This module has no I/O.
+Theory of operation. `crm.core.events.words` has the sentences of the log, with technical terms. This module replaces
+the sentences that newcomers may misunderstand. All other records keep the sentence of the log. This module has no I/O.
 """
 
 from __future__ import annotations

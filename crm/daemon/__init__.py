@@ -1,7 +1,18 @@
-"""The daemons of a node: `vigild` (`supervisor`) starts messaging and crm, and `node.assembly` is the crm.
+"""The daemons of a node. They do what the cores decide, with sockets, files and processes.
 
-The cores are modules without I/O that make all decisions, such as `crm.core.controller`. This package does what they ask,
-with sockets, files and processes. `node.assembly` connects all parts. `executor.local` runs agents, `fencing/` fences, `cib.replication`
-writes the CIB to disk, `executor.remotes` holds connections to remote nodes, and `scheduler.client` asks the policy engine.
-`methods/` answers the local API.
+    base        clocks, tasks, settings, and the connection to the other members
+    auth        access control and logins
+    cib         writes the CIB to the disk
+    scheduler   the policy worker and its client
+    executor    runs agents, and holds the connections to remote nodes
+    controller  performs the effects of the controller
+    fencing     runs fence agents
+    node        builds the crm from these parts
+    methods     answers the local API
+    observers   event log, checks, alerts and metrics
+    remote      `vigil-remote`
+    gateway     `vigil-gateway`
+    supervisor  `vigild`, which starts messaging and the crm (`main`)
+
+Read `node.assembly` first.
 """

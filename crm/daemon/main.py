@@ -1,8 +1,8 @@
 """`python -m crm.daemon --config RUN_DIR/resolved.json`: the crm daemon of one node.
 
 The order of this file matters: the policy worker is forked as soon as what both share is loaded (the interpreter, lxml
-and `scheduler.worker.SHARED`), and before the modules that only crm needs. Exit status: 0 after leaving the cluster, 1 after an
-internal error, 78 (EX_CONFIG) when the configuration or a folder cannot be used.
+and `scheduler.worker.SHARED`), and before the modules that only crm needs. Exit status: 0 after leaving the cluster, 1
+after an internal error, 78 (EX_CONFIG) when the configuration or a folder cannot be used.
 """
 
 from __future__ import annotations

@@ -16,6 +16,7 @@ from lxml.etree import _Element
 
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.agent_values.effects import Effects
+from crm.policy.decision_limit import MAX_ROUNDS as MAX_ROUNDS
 from crm.policy.decision_limit import DecisionLimit
 from crm.policy.model import Clone, NodeKind, Primitive
 from crm.policy.schedule import Transition, schedule

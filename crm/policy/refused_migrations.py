@@ -1,8 +1,8 @@
 """Leaves a healthy service on its source after its live migration has failed (spec: A refused migration).
 
 Theory of operation. Pacemaker stops such a service and starts it on the target, which reboots a virtual machine that
-nothing was wrong with. Here the DC first looks at the source (`crm.policy.reprobe_triggers`). If the service runs there, the
-failure causes no recovery. It still counts, and the status shows its reason.
+nothing was wrong with. Here the DC first looks at the source (`crm.policy.reprobe_triggers`). If the service runs
+there, the failure causes no recovery. It still counts, and the status shows its reason.
 
 The same migration would fail again. So if a plan has another one, the plan is made again with the service blocked on
 its source, until a clean-up or the end of `failure-timeout`. A plan that stops the service for any other reason stays

@@ -1,8 +1,8 @@
 """The one rule for knowledge that may be old: where somebody else may have acted, the cluster looks before it acts.
 
 Theory of operation. `OCCASIONS` is the table of these situations. Each row finds the resources and nodes to look at,
-and names the actions that wait. `crm.policy.reprobes` adds the looks to the DC's graph. A look that brings news enters the
-status section and ends the transition, so the next decision knows it.
+and names the actions that wait. `crm.policy.reprobes` adds the looks to the DC's graph. A look that brings news enters
+the status section and ends the transition, so the next decision knows it.
 
 The rows read only the CIB and the finished plan. So it does not matter which client or timer has ended a maintenance,
 or which member was the DC when it began: the DC notes in each node's attribute `#unwatched` what is not managed.

@@ -1,4 +1,5 @@
-"""Adds the looks that `crm.policy.reprobe_triggers` asks for to a finished transition, and lets its actions wait for them.
+"""Adds the looks that `crm.policy.reprobe_triggers` asks for to a finished transition, and lets its actions wait for
+them.
 
 Theory of operation. A look is no decision: it only tests what the decision has assumed. So it is added to the DC's
 graph alone, and plans and simulations show what follows if nobody has interfered. Looks have no inputs, so they form no

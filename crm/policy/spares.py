@@ -1,9 +1,9 @@
 """Lists the checks with which one member keeps looking for resources on nodes where they do not run.
 
-Theory of operation. A check is a look that records nothing (`crm.core.controller.spare_checks`). A member checks itself and the
-remote nodes that are connected to it. The list also has the resources that run there now, because they may have left
-by their turn. So it stays valid while resources move. Checks respect `resource-discovery`, `enable-startup-probes`,
-maintenance and `is-managed`.
+Theory of operation. A check is a look that records nothing (`crm.core.controller.spare_checks`). A member checks itself
+and the remote nodes that are connected to it. The list also has the resources that run there now, because they may have
+left by their turn. So it stays valid while resources move. Checks respect `resource-discovery`,
+`enable-startup-probes`, maintenance and `is-managed`.
 
 One round takes `spare-check-interval`. In a large cluster it takes longer, so that all members together make one check
 for each resource in this time. Their cost is then a fixed small share of that of the monitors.

@@ -1,10 +1,11 @@
 """Keeps services off the nodes that cannot give them their network, disks or processes (spec: Unfit nodes).
 
-Theory of operation. The nodes publish their faults (`crm.cib.records.node_faults`). For a service with `leave-unfit-node`, a
-fault becomes a location ban, like the health of a node. But leaving must never make things worse. So the bans are tried
-first, and count only if all resources that had a place still have one, and each new primary has its data. Otherwise
-weaker bans are tried, and at last none. Resources that colocations tie together are judged together. Meanwhile the
-other services stay where they are, because an even spread would send one of them to the node that was just left.
+Theory of operation. The nodes publish their faults (`crm.cib.records.node_faults`). For a service with
+`leave-unfit-node`, a fault becomes a location ban, like the health of a node. But leaving must never make things worse.
+So the bans are tried first, and count only if all resources that had a place still have one, and each new primary has
+its data. Otherwise weaker bans are tried, and at last none. Resources that colocations tie together are judged
+together. Meanwhile the other services stay where they are, because an even spread would send one of them to the node
+that was just left.
 
 A service leaves only for a node that has proven itself fit. To keep it from arriving on an unfit node needs no proof.
 

@@ -1,8 +1,8 @@
 """Carry out the changes of `crm`: check each one, print its review, ask, and commit it.
 
-`carry_out` does this for a command of `crm.admin.commands`, and `change` for an edit of the configuration. In the configure
-level of the interactive shell, edits are collected until `commit`. A preview takes the same path, and ends before the
-change.
+`carry_out` does this for a command of `crm.admin.commands`, and `change` for an edit of the configuration. In the
+configure level of the interactive shell, edits are collected until `commit`. A preview takes the same path, and ends
+before the change.
 
 The checks run agents and need asyncio. They are imported only where they are used, so that other commands start
 quickly.

@@ -1,4 +1,5 @@
-"""Lead through work on the nodes (`crm.workflows.driver`): review, preview, ask, plan again, perform, and print the report.
+"""Lead through work on the nodes (`crm.workflows.driver`): review, preview, ask, plan again, perform, and print the
+report.
 
 No node changes before the edit has passed the review and the daemon's check, and the user has agreed to all costs.
 """

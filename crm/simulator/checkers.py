@@ -272,8 +272,9 @@ class Checkers:
     def _check_evidence(self, view: View, where: str, now: int) -> None:
         """Check that a half has quorum only if it reaches the ping target.
 
-        A target that no node reached while all were together proves nothing (`messaging.membership.tiebreak_evidence.Evidence.excused`).
-        A half cannot know that the target answers the other half again.
+        A target that no node reached while all were together proves nothing
+        (`TiebreakEvidence.excused`). A half cannot know that the target answers the
+        other half again.
         """
         if self._excused & view.member_ids:
             return

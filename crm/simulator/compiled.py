@@ -18,44 +18,21 @@ import subprocess
 import sys
 from pathlib import Path
 
+from agents import PACKAGES
 from agents.common.code_root import CODE_ROOT
 
-PACKAGES = ("agents", "crm", "fencing", "messaging")
+_MEMBERSHIP = (
+    *("connectivity", "connectivity_matrix", "crm_session", "failure_detector", "heartbeats", "ignored_peers"),
+    *("last_node", "network_check", "node", "ordering", "outbox", "peer_streams", "peers", "tiebreak_evidence"),
+    *("view_numbers", "views", "voters", "watched_nodes"),
+)
 COMPILED = (
+    *(f"messaging/membership/{name}.py" for name in _MEMBERSHIP),
+    *(f"messaging/wire/{name}.py" for name in ("channel", "frame", "messages")),
+    *(f"messaging/quorum/{name}.py" for name in ("network_state", "votes")),
     *(
         f"messaging/{name}.py"
-        for name in ("channel", "connectivity", "crm_session", "effects", "evidence", "failure_detector", "frame")
-    ),
-    *(
-        f"messaging/{name}.py"
-        for name in (
-            "hearing_matrix",
-            "last_node",
-            "membership",
-            "messages",
-            "node",
-            "ordering",
-            "outbox",
-            "own_heartbeats",
-            "own_network",
-            "peer_streams",
-            "peers",
-            "penalties",
-        )
-    ),
-    *(
-        f"messaging/{name}.py"
-        for name in (
-            "network_state",
-            "quorum",
-            "types",
-            "view_numbers",
-            "voters",
-            "watched_nodes",
-            "tiebreak/qdisk_core",
-            "tiebreak/arbiter_core",
-            "arbiter/core",
-        )
+        for name in ("effects", "types", "tiebreak/qdisk_core", "tiebreak/arbiter_core", "arbiter/core")
     ),
     *(
         f"crm/simulator/{name}.py"

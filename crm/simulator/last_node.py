@@ -3,9 +3,10 @@
 In each round one node is fenced or leaves. The tie-breaker and the witnesses of the other node fall silent, and the
 first node boots while it is cut off from that one. The last node must keep its quorum, and the first must get none.
 
-Some rounds try to make the knowledge outdated instead (`messaging.membership.last_node`). The nodes meet for a moment before or
-after the confirmation, so that only one of them may install the common view. Or the confirmation is wrong, and the node
-goes on. `Checkers.check_pair` then finds a node that counts the other as off although that one could get quorum.
+Some rounds try to make the knowledge outdated instead (`messaging.membership.last_node`). The nodes meet for a moment
+before or after the confirmation, so that only one of them may install the common view. Or the confirmation is wrong,
+and the node goes on. `Checkers.check_pair` then finds a node that counts the other as off although that one could get
+quorum.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Runs a cluster of messaging nodes in virtual time: carries out their effects, and causes the requested faults.
 
-The nodes are `messaging.membership.node.Node`, the class that the daemon runs. As in the daemon, events are handled one at a time,
-and effects are performed in their order. All effects after a write to disk wait for it. If the node crashes during the
-write, they never happen.
+The nodes are `messaging.membership.node.Node`, the class that the daemon runs. As in the daemon, events are handled one
+at a time, and effects are performed in their order. All effects after a write to disk wait for it. If the node crashes
+during the write, they never happen.
 """
 
 from __future__ import annotations

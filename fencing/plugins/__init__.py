@@ -1,1 +1,1 @@
-"""Vigil's own fence agents. The files without an ending are programs."""
+"""Vigil's own fence agents. The files without an ending are programs. Read `fence_vigil_lab` first."""

@@ -58,7 +58,7 @@ install/pacemaker/stage %{buildroot} /usr/libexec/pacemaker
 
 %preun
 [ "$1" != 0 ] || %{scripts}/before-removal || exit
-rm -f /usr/lib/vigil/lib/python3*/site-packages/agents/__pycache__/*.methods
+rm -f /usr/lib/vigil/lib/python3*/site-packages/agents/common/process/__pycache__/*.methods
 
 %posttrans
 # Only now are the files of the earlier version gone. Those of `crm cluster install` are the package's.

@@ -1,4 +1,4 @@
-"""The second backend of messaging. It takes membership, order and quorum from an existing corosync.
+"""The second backend of messaging. It takes membership, order and quorum from an existing corosync. Read `core` first.
 
 For crm, both backends look the same (`messaging.types`).
 """

@@ -3,8 +3,8 @@
 Theory of operation. Corosync gives every member of a process group the same sequence of changes and messages. So all
 members make the same decisions from this sequence, without an agreement of our own:
 
-1. A change of the group ends the present view. Each daemon then reports its state (`messages.State`): whether its crm is
-   here, and what the quorum provider says. It waits for a quorum verdict about the ring of this change, because the
+1. A change of the group ends the present view. Each daemon then reports its state (`messages.State`): whether its crm
+   is here, and what the quorum provider says. It waits for a quorum verdict about the ring of this change, because the
    group learns of a change before quorum is counted.
 2. When all members have reported for the same group and the same ring, the next view begins. Its id is higher than all
    their previous ones, and each ring has its own range of ids. A node that was cut off before the last report may form

@@ -1,0 +1,5 @@
+"""Connects the core of a node with its links, its disk, its clock and its crm. Read `main` first."""
+
+from agents import offer_names
+
+offer_names(__name__, "main")

@@ -1,15 +1,17 @@
 """Stores the daemon's state: `STATE_DIR/messaging.json` permanently, `RUN_DIR/messaging-boot.json` until the next boot.
 
 The permanent file has the incarnation (each start uses a higher one) and the highest view sequence that may have been
-used. It also has the nodes whose votes count, if the members of a view have changed that (`messaging.quorum.votes.Roll`). The
-other file says that `wait_for_all` is satisfied. So a daemon that restarts on a running machine continues as before. A
-machine that was fenced begins again and waits for all nodes, which prevents that two nodes fence each other in turns.
-It also says whether the other of two nodes is known to be off (`messaging.membership.last_node`).
-RUN_DIR is usually on a tmpfs. If it is not, the kernel's boot id in the file shows that it is outdated.
+used. It also has the nodes whose votes count, if the members of a view have changed that
+(`messaging.quorum.votes.Roll`). The other file says that `wait_for_all` is satisfied. So a daemon that restarts on a
+running machine continues as before. A machine that was fenced begins again and waits for all nodes, which prevents that
+two nodes fence each other in turns. It also says whether the other of two nodes is known to be off
+(`messaging.membership.last_node`). RUN_DIR is usually on a tmpfs. If it is not, the kernel's boot id in the file shows
+that it is outdated.
 
 A write replaces the file atomically and waits for the disk. If a file cannot be read, the copy of the previous state is
 used. Without a copy, both numbers begin with the clock, which is higher than any used number. If there are no files,
-the node is new or has lost its disk. `messaging.membership.view_numbers` then chooses the first number with the first view.
+the node is new or has lost its disk. `messaging.membership.view_numbers` then chooses the first number with the first
+view.
 
 `Machine` is the interface to the machine. The simulator has its own, with power failures and damaged files.
 """
@@ -78,8 +80,8 @@ class ThisMachine:
 def newcomers_state(roll: dict[str, Any], config: MessagingConfig) -> str:
     """Return the first state file of a node that joins: the votes that count in the cluster, without its own.
 
-    So several new nodes that cannot reach the cluster have no quorum. `roll` has the format of `messaging.quorum.votes.roll_document`.
-    Raise KeyError, TypeError or ValueError if it is invalid.
+    So several new nodes that cannot reach the cluster have no quorum. `roll` has the format of
+    `messaging.quorum.votes.roll_document`. Raise KeyError, TypeError or ValueError if it is invalid.
     """
     document = {
         "incarnation": 0,

@@ -1,7 +1,7 @@
 """Reads a changed configuration for a running daemon: another list of nodes, or other timers and links.
 
-vigild writes the resolved files. `messaging.daemon.settings_change` decides what may change. All refusals are ValueErrors
-whose text is meant for the operator.
+vigild writes the resolved files. `messaging.daemon.settings_change` decides what may change. All refusals are
+ValueErrors whose text is meant for the operator.
 """
 
 from __future__ import annotations

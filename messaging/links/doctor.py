@@ -13,8 +13,8 @@ node learns about both directions.
 The test starts on one node. The others join when the first frame of the test arrives. A node whose cluster does not run
 joins while `crm cluster doctor` runs there.
 
-The frames have the format of `messaging.wire.frame`, but link numbers from `FIRST_PROBE` and a separate codec. So a test
-does not disturb the sequence numbers of the heartbeats. If the running cluster uses a kind of packet itself, its
+The frames have the format of `messaging.wire.frame`, but link numbers from `FIRST_PROBE` and a separate codec. So a
+test does not disturb the sequence numbers of the heartbeats. If the running cluster uses a kind of packet itself, its
 sockets pass the test's packets on (`heard`). For the other kinds, the test opens its own sockets.
 
 `Findings` has no I/O. `Doctor` does it.

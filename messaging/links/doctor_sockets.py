@@ -1,5 +1,5 @@
-"""The sockets for a test of the network (`messaging.links.doctor`): one for sending on a link, and one for receiving each
-kind of packet.
+"""The sockets for a test of the network (`messaging.links.doctor`): one for sending on a link, and one for receiving
+each kind of packet.
 
 The kinds of packets depend on the IP version of the link: IPv6 has no broadcast. If a link has no multicast group, the
 test uses one that no other program uses.

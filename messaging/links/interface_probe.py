@@ -1,4 +1,5 @@
-"""Checks whether one interface leads to its network: by its carrier, and by its witnesses (`messaging.links.witnesses`).
+"""Checks whether one interface leads to its network: by its carrier, and by its witnesses
+(`messaging.links.witnesses`).
 
 `messaging.links.witness_probe` asks that about the whole node, before a split is decided. This module asks it for the
 services on one network, again and again. Its calls block, so they belong in a thread.

@@ -53,7 +53,8 @@ def now_us() -> int:
 class Network:
     """All links of a node, and the streams over them.
 
-    `emit` takes events for `messaging.membership.node.Node`. `on_control` takes messages from a peer's daemon to this one.
+    `emit` takes events for `messaging.membership.node.Node`. `on_control` takes messages from a peer's daemon to this
+    one.
     """
 
     def __init__(

@@ -1,8 +1,8 @@
 """A serial line between two nodes: it carries heartbeats, and also their stream while no other link works.
 
-Frames (`messaging.wire.frame`) follow each other on the line as in SLIP (RFC 1055): an END byte ends each one, and two bytes
-with a special meaning are escaped. Other data, such as noise or the middle of a frame after a restart, end at the next
-END, and the codec drops them. The first byte of a payload is its kind:
+Frames (`messaging.wire.frame`) follow each other on the line as in SLIP (RFC 1055): an END byte ends each one, and two
+bytes with a special meaning are escaped. Other data, such as noise or the middle of a frame after a restart, end at the
+next END, and the codec drops them. The first byte of a payload is its kind:
 
     0  a heartbeat, as on other links     1  a piece of a stream (`messaging.links.serial_stream`)
 

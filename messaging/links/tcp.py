@@ -235,7 +235,10 @@ class Streams:
         return found
 
     def relist(self, config: MessagingConfig) -> None:
-        """Replace the list of the cluster's nodes. `messaging.membership.node.Node` ends the streams to removed nodes."""
+        """Replace the list of the cluster's nodes.
+
+        `messaging.membership.node.Node` ends the streams to removed nodes.
+        """
         self._config = config
 
     def _codec(self, dial_to: int | None) -> StreamCodec:

@@ -52,7 +52,8 @@ the link's own mode (False: as a fallback), and the sender's address.
 
 Beside = list[tuple[int, int, bytes]]
 OnProbe = Callable[[bytes, Beside], None]
-"""Function that handles a packet of a network test (`messaging.links.doctor`) and the control messages of its datagram."""
+"""Function that handles a packet of a network test (`messaging.links.doctor`) and the control messages of its datagram.
+"""
 
 
 def ignore(_: bytes, __: Beside) -> None:

@@ -1,9 +1,9 @@
 """Decides when this node checks its network, what the others learn about it, and when a quorum verdict must wait. No
 I/O.
 
-`messaging.quorum.network_state` judges the results of the checks. This module reports them to the other nodes, as flags in the
-heartbeats (`RowFlag.SEES`, `BLIND`, `CUT_OFF`). Before half of the cluster claims quorum, this node must have checked
-its network since the split (`must_look`).
+`messaging.quorum.network_state` judges the results of the checks. This module reports them to the other nodes, as flags
+in the heartbeats (`RowFlag.SEES`, `BLIND`, `CUT_OFF`). Before half of the cluster claims quorum, this node must have
+checked its network since the split (`must_look`).
 """
 
 from __future__ import annotations

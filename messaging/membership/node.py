@@ -1,8 +1,8 @@
 """One node of the messaging layer, without I/O: events in, effects out.
 
-`Node` connects the peers (`messaging.membership.peers`), the matrix, the agreement on views, the order of messages and the session
-of the local crm. The daemon and the simulator run this same class. `handle` takes one event and the time, and returns
-the effects in their order. `due_ms` is the time for the next `TimerFired`.
+`Node` connects the peers (`messaging.membership.peers`), the matrix, the agreement on views, the order of messages and
+the session of the local crm. The daemon and the simulator run this same class. `handle` takes one event and the time,
+and returns the effects in their order. `due_ms` is the time for the next `TimerFired`.
 
 A heartbeat takes this way:
 

@@ -1,8 +1,8 @@
 """Makes the nodes agree on each view: its members, its group of crms and its quorum.
 
-Every node computes from the same matrix which nodes belong together (`messaging.membership.connectivity`). The node with the
-lowest id leads. An agreement begins when the present view differs from the wanted one: in its members, its group or its
-quorum, or because a member missed the view.
+Every node computes from the same matrix which nodes belong together (`messaging.membership.connectivity`). The node
+with the lowest id leads. An agreement begins when the present view differs from the wanted one: in its members, its
+group or its quorum, or because a member missed the view.
 
     leader                                   member
     Propose(ballot, members)  ---------->    waits until it expects the same members itself, then stops delivering
@@ -11,10 +11,10 @@ quorum, or because a member missed the view.
                               <----------    Flushed
     Install(ballot, ...)      ---------->    delivers the rest of the old view, reports what will never be, installs
 
-A ballot is a `ViewId` that is never used twice (`messaging.membership.view_numbers`). A member answers only ballots that are
-higher than all it has answered before. Nobody installs a view that one of its members has not accepted. Heartbeats
-carry the installed view, so the others notice a member that missed the last step. The next agreement includes it again,
-as a member that comes from another view.
+A ballot is a `ViewId` that is never used twice (`messaging.membership.view_numbers`). A member answers only ballots
+that are higher than all it has answered before. Nobody installs a view that one of its members has not accepted.
+Heartbeats carry the installed view, so the others notice a member that missed the last step. The next agreement
+includes it again, as a member that comes from another view.
 
 A node can prevent an agreement: it does not answer `ATTEMPTS` proposals, or it should lead and does not. The others
 then ignore this node for a while. So everybody's matrix shows that it is not heard, and all expect a view without it.

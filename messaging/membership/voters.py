@@ -1,7 +1,7 @@
 """Decides whose votes count in this node's views. No I/O.
 
-`messaging.quorum.votes` has the rules. This module has one node's data for them: the electorate on which the members agreed
-last (`roll`), an operator's request to change it (`wish`), and the end of the window of `last_man_standing`.
+`messaging.quorum.votes` has the rules. This module has one node's data for them: the electorate on which the members
+agreed last (`roll`), an operator's request to change it (`wish`), and the end of the window of `last_man_standing`.
 """
 
 from __future__ import annotations

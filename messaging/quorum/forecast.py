@@ -1,9 +1,9 @@
 """Forecasts the quorum of each side of a possible split. Pure functions.
 
-The forecast uses the daemon's own arithmetic (`messaging.quorum.votes`). `Standing` is the present state of the cluster. For
-a configuration file, it is the state of a healthy cluster. `sides` are the groups of nodes that would still hear each
-other. A node in no side is down. `forecast` answers for each side separately, as the nodes there would judge when their
-view is installed. With `last_man_standing`, it also answers for the time after the window.
+The forecast uses the daemon's own arithmetic (`messaging.quorum.votes`). `Standing` is the present state of the
+cluster. For a configuration file, it is the state of a healthy cluster. `sides` are the groups of nodes that would
+still hear each other. A node in no side is down. `forecast` answers for each side separately, as the nodes there would
+judge when their view is installed. With `last_man_standing`, it also answers for the time after the window.
 
 The answer of an external tie-breaker cannot be computed. A quorum disk or a network arbiter has at most one winner, so
 its rule names the side. Ping targets, and a disk without `master_wins`, may be visible to each side or to none.

@@ -2,8 +2,8 @@
 
 When a cluster breaks into two halves, both may be allowed to continue, and the first one to fence wins. The half whose
 own cable is cut must not win, because the clients are on the other side. *Witnesses* are addresses outside the cluster
-that this node can normally reach, above all the gateway (`messaging.links.witness_probe`). With the ping tie-breaker, they
-are its targets. A *look* asks all of them now.
+that this node can normally reach, above all the gateway (`messaging.links.witness_probe`). With the ping tie-breaker,
+they are its targets. A *look* asks all of them now.
 
 1. Before half of the cluster claims quorum, it looks, unless it has looked within the last deadtime. No node counts as
    dead before a deadtime of silence. So that earlier look also came after the event that separated the halves.
@@ -16,8 +16,8 @@ are its targets. A *look* asks all of them now.
    node still show that this side is cut off.
 5. Without witnesses, the state of the links counts. But the cable between two nodes also goes down when the other node
    is switched off, and witnesses may have been switched off as well. So these two signs only make a node wait for some
-   seconds. If there is another half, it fences this node in that time (`messaging.links.witness_probe`). Without any sign,
-   the node behaves as if it had not looked.
+   seconds. If there is another half, it fences this node in that time (`messaging.links.witness_probe`). Without any
+   sign, the node behaves as if it had not looked.
 
 A half that has quorum keeps it, whatever happens to its network later, because the other half was fenced. `Node` takes
 care of that.

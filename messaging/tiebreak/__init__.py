@@ -1,9 +1,9 @@
-"""Tie-breakers: they decide which side continues after an even split.
+"""Tie-breakers: they decide which side continues after an even split. Read `ping` first.
 
 A node has *evidence* if its tie-breaker would let its half continue. The tie-breaker checks this regularly. At the
 first sign of a silent peer, the node calls `ask`. The tie-breaker then checks at once, because earlier results prove
-nothing about the split. A callback gets each change, and the result of each requested check. `messaging.quorum.votes` decides
-from it whether the half has quorum.
+nothing about the split. A callback gets each change, and the result of each requested check. `messaging.quorum.votes`
+decides from it whether the half has quorum.
 
 `Evidence` is the part without I/O: it gets the result of each round, and returns whether there is evidence.
 """
@@ -33,9 +33,9 @@ class Surroundings:
 
     `may_win`: with evidence, this node's part would have quorum. `view`: the sequence of the installed view. `part`:
     the nodes that would continue together if the late ones are dead. `needs`: they have quorum only with evidence, or
-    the installed view depends on it. `weight`: the priority of what runs here, see `messaging.quorum.preference`. `claimants`: other
-    nodes of this part that report evidence. `refused`: the cluster continues without this node, and another node may
-    have its id. `last`: this node needs no evidence, because it knows that the other of two is off.
+    the installed view depends on it. `weight`: the priority of what runs here, see `messaging.quorum.preference`.
+    `claimants`: other nodes of this part that report evidence. `refused`: the cluster continues without this node, and
+    another node may have its id. `last`: this node needs no evidence, because it knows that the other of two is off.
     """
 
     may_win: bool

@@ -16,7 +16,7 @@ from namespace import Namespace
 pytestmark = pytest.mark.needs("root", "namespaces")
 
 ROOT = Path(__file__).resolve().parents[2]
-GARP = f"{sys.executable} -c 'import sys; sys.path.insert(0, \"{ROOT}\"); from agents import garp; print(garp.{{}})'"
+GARP = f"{sys.executable} -c 'import sys; sys.path.insert(0, \"{ROOT}\"); from agents.common.net import garp; print(garp.{{}})'"
 
 
 @pytest.fixture

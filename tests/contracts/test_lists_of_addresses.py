@@ -42,11 +42,11 @@ for interface in sys.argv[1:]:
 """
 WATCH = """
 import asyncio, pathlib, subprocess, sys
-from agents.runner.input_watch import Inputs
+from agents.runner.input_watch import InputWatch
 from agents.types import AgentId
 async def main():
     news, folder = asyncio.Queue(), pathlib.Path.cwd()
-    inputs, notify = Inputs(folder, news.put_nowait), AgentId("ocf", "vigil", "Notify")
+    inputs, notify = InputWatch(folder, news.put_nowait), AgentId("ocf", "vigil", "Notify")
     inputs.watch("address", notify, {"address": "fe80::9%d0"})
     inputs.watch("check", notify, {"address": "192.0.2.9", "checks": "web:0:fault"})
     inputs.watch("file", AgentId("ocf", "vigil", "TrackFile"), {"files": f"1 /missing/a; -2 {folder}/a b"})

@@ -1,7 +1,7 @@
 """The Director's assumptions about nftables and conntrack, checked in a separate network namespace.
 
-Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/integration/recipes/test_director.py sends connections
-through whole tables.
+Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/integration/recipes/test_director.py sends
+connections through whole tables.
 """
 
 from __future__ import annotations

@@ -221,8 +221,8 @@ def test_units_that_start_without_the_cluster_are_found(machine: Machine) -> Non
     machine.write("/etc/systemd/system/booted.timer", "[Timer]\nOnActiveSec=1h\n[Install]\nWantedBy=timers.target\n")
     machine.write("/etc/systemd/system/manual.service", "[Service]\nExecStart=/bin/true\n")
     code = (
-        f"import sys; sys.path.insert(0, {str(ROOT)!r}); from agents import paths, unit_triggers\n"
-        "print(unit_triggers.self_starting(paths.AgentPaths(), ('booted.service', 'manual.service', 'unknown.service')))"
+        f"import sys; sys.path.insert(0, {str(ROOT)!r}); from agents.runner import paths; from agents.runner.systemd import triggers\n"
+        "print(triggers.self_starting(paths.AgentPaths(), ('booted.service', 'manual.service', 'unknown.service')))"
     )
     machine.run("systemctl", "enable", "booted.timer")
     assert machine.run(sys.executable, "-c", code).stdout == "{'booted.service': ['booted.timer']}\n"

@@ -16,10 +16,10 @@ pytestmark = pytest.mark.needs("root", "namespaces")
 MAC = "00:00:5e:00:01:33"
 WATCH = """
 import asyncio, subprocess, sys
-from agents.common.net.link_events import Links
+from agents.common.net.link_events import LinkEvents
 async def main():
     lost = asyncio.Queue()
-    links = Links(lost.put_nowait)
+    links = LinkEvents(lost.put_nowait)
     links.watch("other", "lo")
     links.watch("cable", "d0")
     subprocess.run(sys.argv[1:], check=True)

@@ -36,6 +36,10 @@ PUBLIC = [
     "crm/policy/rules.py",
     "crm/policy/nvpairs.py",
 ]
+DEFINED_ELSEWHERE = {
+    "agents/runner.py": ["agents/runner/core.py"],
+    "crm/api/client.py": ["agents/common/ipc/client.py"],
+}
 
 
 def commands() -> dict:
@@ -69,9 +73,9 @@ def commands() -> dict:
 
 def tools() -> dict:
     found = {}
-    for path in sorted(Path("crm/tools").glob("*.py")):
+    for path in sorted(Path("crm/shell/tools").glob("*.py")):
         if not path.stem.startswith("_"):
-            module = importlib.import_module(f"crm.tools.{path.stem}")
+            module = importlib.import_module(f"crm.shell.tools.{path.stem}")
             table = getattr(module, "TABLE", None)
             if table:
                 found[path.stem] = sorted(
@@ -108,11 +112,9 @@ def settings() -> list:
 def signatures() -> dict:
     found = {}
     for name in PUBLIC:
-        path = Path(name)
-        if not path.exists():
-            found[name] = None
-            continue
-        for node in ast.parse(path.read_text()).body:
+        module = importlib.import_module(name.removesuffix(".py").removesuffix("/__init__").replace("/", "."))
+        paths = (module.__file__, *DEFINED_ELSEWHERE.get(name, ()))
+        for node in (node for path in paths for node in ast.parse(Path(path).read_text()).body):
             scope = [(None, node)] + (
                 [(node.name, child) for child in node.body] if isinstance(node, ast.ClassDef) else []
             )
@@ -136,7 +138,7 @@ def programs() -> list:
 
 def network() -> list:
     """Methods of the network API, and each message's fields with their numbers."""
-    path = Path("crm/gateway/proto/cluster.proto")
+    path = Path("crm/api/proto/cluster.proto")
     found, scope = [], ""
     for line in path.read_text().splitlines() if path.exists() else ():
         if m := re.match(r"\s*(?:message|enum|service) (\w+)", line):

@@ -15,8 +15,8 @@ ROOT = Path(__file__).resolve().parents[2]
 RECORDS = ROOT / "tests/releases"
 RELEASES = sorted(path.stem for path in RECORDS.glob("*.json"))
 FORMER_PATHS = {
-    "crm.workflows.wizards.recipes": "Parameter Recipe every named parse",
-    "crm.cib.history": "DONE OPERATIONS PENDING HistoryEntry active_window compare expected_rc is_admitted "
+    "crm.shell.recipes": "Parameter Recipe every named parse",
+    "crm.policy.history.entries": "DONE OPERATIONS PENDING HistoryEntry active_window compare expected_rc is_admitted "
     "is_plain_probe pending_entries read_entry sorted_entries",
 }
 
@@ -57,7 +57,7 @@ def test_functions_keep_their_names_and_arguments(release):
         name = key.partition(":")[2]
         if before is None or name.startswith("_"):
             continue
-        thing = reduce(inspect.getattr_static, name.split("."), importlib.import_module(module_of(key)))
+        thing = reduce(getattr, name.split("."), importlib.import_module(module_of(key)))
         gone += [f"{key} {argument}" for argument in before if argument not in arguments_of(thing)]
     assert gone == []
 

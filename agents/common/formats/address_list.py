@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import subprocess
 from collections.abc import Mapping
-from pathlib import Path
 from typing import NamedTuple
+
+from agents.common.code_root import CODE_ROOT
 
 
 class Placed(NamedTuple):
@@ -20,7 +21,7 @@ class Placed(NamedTuple):
 def mistake(addresses: str) -> str:
     """Return the first mistake that ocf:vigil:Addresses finds in a list; "" if there is none, or no awk to ask."""
     given = {"PATH": os.defpath, "OCF_RESKEY_addresses": addresses, "USUAL_NIC": "nic"}
-    command = ("awk", "-f", str(Path(__file__).with_name("addresses.awk")), os.devnull)
+    command = ("awk", "-f", str(CODE_ROOT / "agents/common/shell/addresses.awk"), os.devnull)
     try:
         said = subprocess.run(command, env=given, capture_output=True, check=False).stdout
     except OSError:

@@ -1,4 +1,4 @@
-"""Reads and writes the parameter `agents.databases.postgresql.settings`, which has PostgreSQL's settings for all copies."""
+"""Reads and writes the parameter `settings`, which has PostgreSQL's settings for all copies."""
 
 from __future__ import annotations
 

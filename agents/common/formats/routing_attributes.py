@@ -26,7 +26,8 @@ SESSIONS: Final = "routing-sessions"
 ROUTE: Final = "route-{}"
 """Node attribute of each address resource: `ANNOUNCED`, `UNCONFIRMED`, `FILTERED`, or why it is not announced."""
 RANK: Final = "routing-rank-{}"
-"""Private node attribute for each address: the rank of its latest holder (`agents.network.routing.route_preference`)."""
+"""Private node attribute for each address: the rank of its latest holder (`agents.network.routing.route_preference`).
+"""
 MAX_RANK: Final = 1000
 ANNOUNCED: Final = "announced"
 UNCONFIRMED: Final = "announced, but not forwarded by "

@@ -1,7 +1,7 @@
 """Tells at once that an interface has lost its link, or that an address has come or gone (rtnetlink(7)).
 
-As in `agents.runner.exit_watch`, the news is only a reason to run a monitor. The return of a link is left to the monitor's
-interval, so that a link which flaps cannot hurry through the `rise` of its check.
+As in `agents.runner.exit_watch`, the news is only a reason to run a monitor. The return of a link is left to the
+monitor's interval, so that a link which flaps cannot hurry through the `rise` of its check.
 """
 
 from __future__ import annotations

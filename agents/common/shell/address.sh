@@ -52,7 +52,7 @@ restore_others() {
 }
 
 helper() {
-    "${VIGIL_PYTHON:-python3}" -I -S "${VIGIL_AGENTS_DIR:-$(dirname "$(readlink -f "$0")")/..}/garp.py" "$@"
+    "${VIGIL_PYTHON:-python3}" -I -S "${VIGIL_AGENTS_DIR:-$(dirname "$(readlink -f "$0")")/..}/common/net/garp.py" "$@"
 }
 
 # Clients reach the address only after the announcement, so a program in C does it: Python would need 30 ms to start.

@@ -1,5 +1,7 @@
 """ocf:vigil:MariaDB: a primary with standbys, of which only one with every acknowledged transaction is promoted.
 
+Read `keeper` first.
+
 `agents.keeper` has the record and the rules. This package has the facts about the server. Three shape it:
 
 - A commit waits for the first confirmation, and each standby decides whether it sends any. See `semisync`.
@@ -9,7 +11,7 @@
 | module | job |
 |---|---|
 | `gtids`, `facts`, `semisync` | positions, notes and reports, and who confirms commits (sans-I/O) |
-| `standby_acks`, `required_settings`, `tls` | which standbys keep up, the conditions of the promise, and encryption (sans-I/O) |
+| `standby_acks`, `required_settings`, `tls` | which standbys keep up, the promise's conditions, encryption (sans-I/O) |
 | `agent`, `parameters` | the agent's class |
 | `keeper`, `instance`, `primary`, `standby` | the round that carries the rules out, and its work in each role |
 | `promotion`, `scheduled_events` | a promotion, and the scheduled events after it |

@@ -4,8 +4,9 @@ Theory of operation. A statement that a client logs on a standby is errant: it t
 transaction, and the replication stops there. `Server.look` leaves errant GTIDs out of the position. While there are
 any, the copy goes on receiving, but is neither promoted nor replaced.
 
-The keeper reads their events. If all are `errant_statements`, it blocks commits, reads the rest, and resets the binary log to
-the replicated state. The relay log stays, so the copy stays entitled. In any doubt it is noted as written from outside.
+The keeper reads their events. If all are `errant_statements`, it blocks commits, reads the rest, and resets the binary
+log to the replicated state. The relay log stays, so the copy stays entitled. In any doubt it is noted as written from
+outside.
 """
 
 from __future__ import annotations

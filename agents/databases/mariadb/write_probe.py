@@ -37,8 +37,9 @@ _SESSIONS: Final = f"""SELECT id, user, time, CAST(LEFT(info, 1000) AS BINARY) i
 class WriteProbe:
     """The results of the last measurements.
 
-    `held`: why the last two have failed; empty if they have not. `filters`: see `required_settings.log_filters`; None until that
-    is known. `writing`: the age and the kind of the oldest open write. `scheduled_events`: see `scheduled_events.read`.
+    `held`: why the last two have failed; empty if they have not. `filters`: see `required_settings.log_filters`; None
+    until that is known. `writing`: the age and the kind of the oldest open write. `scheduled_events`: see
+    `scheduled_events.read`.
     """
 
     def __init__(self, server: Server) -> None:

@@ -1,4 +1,4 @@
-"""Prepares the machines for a replicated database, on behalf of its wizard.
+"""Prepares the machines for a replicated database, on behalf of its wizard. Read `job` first.
 
 Theory of operation. Each kind of database has a module with the same steps. The daemon runs each step as a process.
 

@@ -1,4 +1,4 @@
-"""Implements the load balancer of `ocf:vigil:Director`.
+"""Implements the load balancer of `ocf:vigil:Director`. Read `model` first.
 
     model         a virtual service and its real servers, from the parameters
     checks        one check of one server

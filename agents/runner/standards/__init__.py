@@ -1,0 +1,1 @@
+"""The command and the exit codes of each class of agents, with one module for each. Read `ocf` first."""

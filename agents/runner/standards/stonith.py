@@ -3,13 +3,13 @@
 Theory of operation. The FenceAgentAPI requires one `key=value` a line, including the action. The exit code is 0 for
 success, 1 for failure, and for `status` 2 for "off". The exit codes of `status` and `monitor` are kept, because the
 fencer reads them. A resource's `start` is a `monitor` of its device, and its `stop` needs no program. The API's word
-for `meta-data` is `agents.runner.metadata`.
+for `meta-data` is `metadata`.
 
 The fencer handles agents with other action names, and the translation of host lists. `parameters` is passed on
 unchanged, except `pcmk_*` and `CRM_meta_*`, which belong to the cluster.
 
-If no fence agent has the name, it may be that of a Linux-HA plugin (`external/ipmi`, `apcmaster`). `agents.runner.standards.linux_ha`
-runs these.
+If no fence agent has the name, it may be that of a Linux-HA plugin (`external/ipmi`, `apcmaster`).
+`agents.runner.standards.linux_ha` runs these.
 """
 
 from __future__ import annotations

@@ -1,0 +1,1 @@
+"""Runs systemd units as resources, and watches them. Read `units` first."""

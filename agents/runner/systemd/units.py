@@ -18,7 +18,8 @@ recurring monitor succeeds while systemd has a job for the unit, for `JOB_LIMIT_
 after the job, `agents.runner.exit_watch` has it monitored again.
 
 The monitor follows the unit's type. A wrapper is watched through its parts, and restarts by others are counted
-(`agents.runner.systemd.watch`). A service that the cluster has started may end when it is idle, as long as its socket listens.
+(`agents.runner.systemd.watch`). A service that the cluster has started may end when it is idle, as long as its socket
+listens.
 
 The containers of a unit are not its processes. `agents.runner.containers` completes the operations of such a unit.
 
@@ -40,10 +41,10 @@ Each change of the drop-in needs a `daemon-reload`, which takes longer than the 
 service that a monitor has found dead only confirms that, and leaves the drop-in for `RECOVERY_S`.
 
 Other units can start a stopped one again. The unit would then run here and on another node. So the stop includes the
-timers, sockets, paths and automounts that trigger the unit (`agents.runner.systemd.triggers`). `Upholds=` or a start job that
-cancels the stop (systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is stopped
-once more, with a drop-in (`_KEPT_OFF`) that lets no start succeed until the cluster starts the unit. The same drop-in
-permits the stop of units with `RefuseManualStop=yes`. No start job can cancel this second stop, because it is
+timers, sockets, paths and automounts that trigger the unit (`agents.runner.systemd.triggers`). `Upholds=` or a start
+job that cancels the stop (systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is
+stopped once more, with a drop-in (`_KEPT_OFF`) that lets no start succeed until the cluster starts the unit. The same
+drop-in permits the stop of units with `RefuseManualStop=yes`. No start job can cancel this second stop, because it is
 irreversible (systemctl(1), `--job-mode=`).
 """
 

@@ -1,8 +1,8 @@
 """Judges an active unit by what has changed since its last monitor. It has no I/O.
 
 Theory of operation. "Active" hides two faults: a unit that something restarts after each crash, and a wrapper whose
-part is dead (`agents.runner.systemd.parts`). Only changes count. What a new daemon finds at first is no failure, so an upgrade or
-the end of maintenance restarts nothing.
+part is dead (`agents.runner.systemd.parts`). Only changes count. What a new daemon finds at first is no failure, so an
+upgrade or the end of maintenance restarts nothing.
 
 systemd counts the restarts of `Restart=` (`NRestarts`). Each one of the resource's own unit is a failure, as the crash
 would have been. Parts keep their `Restart=`, so only repeated crashes of theirs are one. Any other restart shows only

@@ -1,4 +1,4 @@
-"""Virtual machines and containers on one host, for their agents and for `crm protect`.
+"""Virtual machines and containers on one host, for their agents and for `crm protect`. Read `machines` first.
 
 programs     calls virsh and podman
 domain       the state of a machine, also while libvirtd is down

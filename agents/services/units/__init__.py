@@ -1,4 +1,4 @@
-"""The work of `crm protect` on one machine. The daemon runs each step as a process.
+"""The work of `crm protect` on one machine. The daemon runs each step as a process. Read `facts` first.
 
     inspect   changes nothing, and returns the facts about some units and an address
     discover  changes nothing, and returns the state, settings, companions and cron jobs of some units

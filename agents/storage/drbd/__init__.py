@@ -1,16 +1,18 @@
 """What a node does for `crm protect --data`: ext4 on DRBD, with a service's folders mounted from it.
 
-facts     the values that client and node exchange
-settings  the texts for DRBD and systemd
-records   what this node has made for each volume
-host      inspects this node
-ports     tries the replication port
-disks     makes and removes the disk below DRBD
-jobs      runs long work in the background, with its progress
-copying   copies and compares folders
-content   the layout of a volume, and the ways in and out of it
-upkeep    grows, compares and connects a volume that serves
-owners    maps the ids of users
-mounts    mounts and unmounts
-agent     `ocf:vigil:Volume`
+Read `facts` first.
+
+facts        the values that client and node exchange
+settings     the texts for DRBD and systemd
+records      what this node has made for each volume
+host         inspects this node
+ports        tries the replication port
+disks        makes and removes the disk below DRBD
+jobs         runs long work in the background, with its progress
+copying      copies and compares folders
+content      the layout of a volume, and the ways in and out of it
+maintenance  grows, compares and connects a volume that serves
+owners       maps the ids of users
+mounts       mounts and unmounts
+agent        `ocf:vigil:Volume`
 """

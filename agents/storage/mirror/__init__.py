@@ -5,7 +5,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 
 | module | job |
 |---|---|
-| `agents.common.formats.mirror_attributes` | what the cluster stores about the copies. The policy engine reads it, too |
+| `agents.common.formats.mirror_attributes` | what the cluster stores about the copies |
 | `rules` | which copy may serve, and which file may be replaced (sans-I/O). Read this first |
 | `scope`, `tree`, `mounts` | the configured paths, their files, and their file systems |
 | `journal` | the changes that the kernel reports |
@@ -16,7 +16,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `peers`, `merging` | the spares complete each other when the source has failed |
 | `renames`, `failed_files`, `external_links` | content with a new name, files that fail, and data behind links |
 | `embedded_databases`, `database_watch` | recognise the files that are rewritten in place |
-| `transfer.connection`, `transfer.rsync`, `transfer.rsh`, `transfer.sparse_files` | TLS, and rsync and sparse files inside it |
+| `transfer/` | TLS, and rsync and sparse files inside it |
 | `file_writer`, `trash` | change the files of a spare, and keep those that nobody else has |
 | `log_rotations`, `clock_jumps` | logs that a spare has rotated, and the clock of the bin |
 | `kept_files`, `restoring`, `files_step` | list, discard and restore the kept files, for `crm files` |

@@ -49,8 +49,8 @@ def row_for(entry: Entry, term: str, tick: int, origin: str = "") -> Row:
 class LocalCopy:
     """The files of this node. Whoever changes them or the ledger holds `lock`.
 
-    `term`: the present one, while this node is the source. `local_edits`: the names that differ from the ledger. `covered`:
-    the mounts that hide files of the source. `changed` gets the files that the application has changed.
+    `term`: the present one, while this node is the source. `local_edits`: the names that differ from the ledger.
+    `covered`: the mounts that hide files of the source. `changed` gets the files that the application has changed.
     """
 
     def __init__(

@@ -49,7 +49,7 @@ class Command(ABC, Generic[T_co]):
     data_loss: ClassVar[Kind | None] = Kind.DATA
     """Kind of the cost if this command loses data. None: it waits for the data by itself."""
     waits: ClassVar[bool] = False
-    """True if `run` returns when the cluster has done the work. `crm.forecast.review.apply` then judges the outcome."""
+    """True if `run` returns when the cluster has done the work. `apply` then judges the outcome."""
     relocates: ClassVar[bool] = False
     """True if it only asks for another place, so that nobody expects it to end a service."""
     forms: ClassVar[tuple[Form, ...]] = ()
@@ -83,7 +83,7 @@ class Command(ABC, Generic[T_co]):
 
     @abstractmethod
     def run(self, target: Target, author: Author) -> T_co:
-        """Make the change, whatever it costs. Raise ApiError if it is impossible. Clients call `crm.forecast.review.apply` instead."""
+        """Make the change, whatever it costs. Raise ApiError if it is impossible. Clients call `apply` instead."""
 
     def assume(self, copy: DocumentTarget) -> None:
         """Change a copy of the CIB as `run` changes the cluster, and raise the same errors."""

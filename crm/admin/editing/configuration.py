@@ -11,8 +11,8 @@ Theory of operation. `Configuration` owns a copy of a CIB. Statements are applie
 Neither update nor replace touches what the cluster owns (`crm.cib.ownership`).
 
 A new group, clone or bundle takes over its members and their constraints. When it is deleted, its members stay, and the
-first one gets the constraints (`crm.admin.editing.references`). Deleting a resource also deletes the constraints that refer
-to it, and a group or clone that would be empty. The caller gets the names of everything else that was deleted.
+first one gets the constraints (`crm.admin.editing.references`). Deleting a resource also deletes the constraints that
+refer to it, and a group or clone that would be empty. The caller gets the names of everything else that was deleted.
 Problems are collected and raised together. In that case nothing has changed.
 """
 
@@ -74,7 +74,10 @@ class Configuration:
 
     @property
     def target(self) -> DocumentTarget:
-        """Target for functions of `crm.admin.verbs`. It is the edited copy, and nothing is checked before the commit."""
+        """Target for functions of `crm.admin.verbs`.
+
+        It is the edited copy, and nothing is checked before the commit.
+        """
         return DocumentTarget(self.root, check=False)
 
     @property

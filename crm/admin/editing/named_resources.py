@@ -1,8 +1,8 @@
 """Finds the parameters, meta-attributes and rules that name a resource, for rename, delete and verify.
 
-Theory of operation. `agents.common.known_agents` says which values name resources, and which node attributes have a resource's id in
-their names. A value counts wherever its primitive gets it from: a template, a parent, a shared set, or a set with a
-rule that does not hold now. `crm.admin.editing.references` does the same job for constraints.
+Theory of operation. `agents.common.known_agents` says which values name resources, and which node attributes have a
+resource's id in their names. A value counts wherever its primitive gets it from: a template, a parent, a shared set, or
+a set with a rule that does not hold now. `crm.admin.editing.references` does the same job for constraints.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""Provide a function for each thing that an operator can do with a cluster.
+"""Provide a function for each thing that an operator can do with a cluster. Read `target` first.
 
-Theory of operation. These functions (verbs) work on a *target* (`crm.admin.verbs.target`): the live cluster, a CIB file, a
-shadow, or a document in memory. All targets have the same methods. A verb returns values, and raises `ApiError`s with a
-code (`crm.admin.verbs.problems`). It prints nothing, reads no options and asks no questions. Pacemaker's commands, the shell
-and other clients all use the verbs, so that an action has the same result everywhere. Only the target of the live
-cluster prints something: a warning if a change may be lost, because there is no quorum.
+Theory of operation. These functions (verbs) work on a *target* (`crm.admin.verbs.target`): the live cluster, a CIB
+file, a shadow, or a document in memory. All targets have the same methods. A verb returns values, and raises
+`ApiError`s with a code (`crm.admin.verbs.problems`). It prints nothing, reads no options and asks no questions.
+Pacemaker's commands, the shell and other clients all use the verbs, so that an action has the same result everywhere.
+Only the target of the live cluster prints something: a warning if a change may be lost, because there is no quorum.
 
 | module | verbs |
 |---|---|
@@ -27,7 +27,8 @@ cluster prints something: a warning if a change may be lost, because there is no
 | `secrets` | parameters whose values are not in the CIB |
 | `replicas.replication`, `replicas.data_loss` | how far standbys are behind, and switches that would lose data |
 | `report` | collect everything that support needs |
-| `status/`, `overview/` | the state of the cluster: for `crm status`, and in the formats of `crm_mon` |
+| `edit_costs/` | the protection that an edit removes |
+| `overview/` | the state of the cluster in the formats of `crm_mon` |
 
 Agents run commands in each monitor, and these commands import `target`, `problems`, `values`, `attributes` and
 `xmltext`. So these modules must not import anything that is slow to load.

@@ -1,7 +1,7 @@
 """Read, set and delete node attributes, cluster options and defaults.
 
 Theory of operation. A `Place` says where a value is stored, as documented for Pacemaker's `crm_attribute`: in a section
-of the CIB. For node attributes it also has the node: `nodes` holds the permanent ones, and `crm.health.status` those that end when
+of the CIB. For node attributes it also has the node: `nodes` holds the permanent ones, and `status` those that end when
 the node restarts. Transient values go through the daemon's attribute methods. All others are pairs in the CIB. An
 existing pair is changed in place. A new one gets the place and id that Pacemaker's commands would give it.
 

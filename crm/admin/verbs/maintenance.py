@@ -42,8 +42,8 @@ def kind_of(cib: _Element, name: str) -> str:
 def on(target: Target, name: str | None = None, until: str = "") -> None:
     """Start maintenance: nothing is started, stopped or monitored. Running resources continue.
 
-    `until`: when maintenance ends by itself, a date as `constraints.moves.end_of` returns it. Raise VerbError (not-so) if
-    another value overrides the maintenance.
+    `until`: when maintenance ends by itself, a date as `constraints.moves.end_of` returns it. Raise VerbError (not-so)
+    if another value overrides the maintenance.
     """
     if until:
         if until <= (now := show_utc(int(time.time()))):

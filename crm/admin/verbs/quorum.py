@@ -1,8 +1,8 @@
 """Show the votes, change them, say when nodes cannot be spared, and send other questions to the messaging daemon.
 
 Theory of operation. The daemon reports the votes, the rules, and which nodes it has seen. From this,
-`messaging.quorum.forecast` computes what would happen in a split, with the arithmetic of the daemons. The members decide
-about changes together, and the answer comes when a change is in force.
+`messaging.quorum.forecast` computes what would happen in a split, with the arithmetic of the daemons. The members
+decide about changes together, and the answer comes when a change is in force.
 """
 
 from __future__ import annotations

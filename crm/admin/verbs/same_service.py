@@ -1,7 +1,7 @@
 """Finds the resources that may be the same service as an agent that somebody wants to run by hand.
 
-Only the claims of `agents.common.known_agents` can prove that two resources of one agent differ. A stopped or unmanaged resource
-counts, too: its data are real, and it may run on another node.
+Only the claims of `agents.common.known_agents` can prove that two resources of one agent differ. A stopped or unmanaged
+resource counts, too: its data are real, and it may run on another node.
 """
 
 from __future__ import annotations

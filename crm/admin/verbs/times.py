@@ -1,7 +1,7 @@
 """Read and write points in time, in the formats of Pacemaker's commands and of people.
 
-`agents.common.durations` reads durations. A duration from a point in time follows the calendar, as in Pacemaker: one month
-after 31 January is the last day of February. Only intervals and timeouts count each month as 30 days.
+`agents.common.durations` reads durations. A duration from a point in time follows the calendar, as in Pacemaker: one
+month after 31 January is the last day of February. Only intervals and timeouts count each month as 30 days.
 """
 
 from __future__ import annotations

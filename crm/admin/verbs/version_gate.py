@@ -1,8 +1,8 @@
 """The gate for mixed versions: a feature passes only if each node that needs it knows it.
 
 Theory of operation. The daemon knows the release of each member, and remembers that of a node that is off.
-`crm.config.releases` says what each release knows. An order goes to a keeper, which may be older than its node. Where the
-release is not known, the lack is not `certain`, and only worth a warning: a dead node must not hold up all repairs.
+`crm.config.releases` says what each release knows. An order goes to a keeper, which may be older than its node. Where
+the release is not known, the lack is not `certain`, and only worth a warning: a dead node must not hold up all repairs.
 """
 
 from __future__ import annotations

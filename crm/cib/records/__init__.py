@@ -1,0 +1,1 @@
+"""What single features store in the CIB, with one module for each. Read `acceptances` first, as an example."""

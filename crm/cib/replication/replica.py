@@ -5,21 +5,23 @@ of the view, to the same document and with the same result (`crm.cib.operations`
 member writes the document to disk, and then confirms this to the member that has requested the change (`Durable`). That
 member answers its client when every member of its present view has confirmed. It does not wait for members that have
 left. New members must first have written the agreed document. Changes of the status are not written, because each
-member reports its own status again when it joins. `crm.cib.replication.own_requests` decides when a client gets its answer.
+member reports its own status again when it joins. `crm.cib.replication.own_requests` decides when a client gets its
+answer.
 
 *Batches*: the daemon passes on everything that has arrived, and then calls `flush()`. This writes one document and
 sends one message to each requesting member, however many changes there were. While a write is in progress, the next
 batch collects.
 
-*Views*: when a view is installed, the copies may differ. The controllers agree on one (`crm.core.controller.join_rules`),
-and call `synchronised()` at the same place in the total order on all members. Until then, delivered changes wait;
-afterwards they are applied to the agreed document. If the view changes before that, all members drop the waiting
-changes, and each one sends its own again.
+*Views*: when a view is installed, the copies may differ. The controllers agree on one
+(`crm.core.controller.join_rules`), and call `synchronised()` at the same place in the total order on all members. Until
+then, delivered changes wait; afterwards they are applied to the agreed document. If the view changes before that, all
+members drop the waiting changes, and each one sends its own again.
 
-*A disk that cannot be written* (read-only, hanging, or full beyond what `crm.cib.replication.store` can do) stops no service. The
-member stays, and reports this to all others (`Unsaved`). A change then takes effect, but its client does not get "ok":
-the answer names the member that cannot save it. A member must leave only if its disk refuses a configuration that it
-has just taken over from another one, because the disk would lack changes that were confirmed without it.
+*A disk that cannot be written* (read-only, hanging, or full beyond what `crm.cib.replication.store` can do) stops no
+service. The member stays, and reports this to all others (`Unsaved`). A change then takes effect, but its client does
+not get "ok": the answer names the member that cannot save it. A member must leave only if its disk refuses a
+configuration that it has just taken over from another one, because the disk would lack changes that were confirmed
+without it.
 
 *Without quorum* changes are accepted, because an administrator must be able to repair this side. Their clients are
 warned (`PROVISIONAL`, `TOO_FEW`).

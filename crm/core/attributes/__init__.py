@@ -1,1 +1,1 @@
-"""Node attributes with delays or private values. All others are only in the CIB. No I/O here."""
+"""Node attributes with delays or private values. All others are only in the CIB. No I/O here. Read `table` first."""

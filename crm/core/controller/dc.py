@@ -6,26 +6,27 @@ transition. It asks again whenever something happens that the decision could not
 Pacemaker's names: S_IDLE, S_POLICY_ENGINE, S_TRANSITION_ENGINE, and S_INTEGRATION while it waits for expected members
 (after a cold start, or while a crm restarts).
 
-While the crm of a member restarts, the member keeps its state (`crm.core.controller.expected_members`). Without quorum the
-DC decides nothing in this time, because the missing vote may be that of this member.
+While the crm of a member restarts, the member keeps its state (`crm.core.controller.expected_members`). Without quorum
+the DC decides nothing in this time, because the missing vote may be that of this member.
 
 If something changes while the policy engine decides, the decision is dropped and made again. After `MAX_OVERTAKEN`
 times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster. But a node
 cannot take back that it has left. So it leaves with running resources only after a decision that knew the present
 configuration: their maintenance may have ended meanwhile.
 
-After each transition with real actions the DC decides again, until the graph is empty. `crm.policy.decision_limit` ends plans
-that alternate. Each new event begins new rounds.
+After each transition with real actions the DC decides again, until the graph is empty. `crm.policy.decision_limit` ends
+plans that alternate. Each new event begins new rounds.
 
-A plan that has failed several times is tried again after a pause (`crm.core.controller.transitions.retry_delay`). If the interlock of a node
-refuses an order, the status section is wrong about the place of a resource. If later results do not correct it, the DC
-finds out: it probes nodes that are present, and fences absent ones.
+A plan that has failed several times is tried again after a pause (`crm.core.controller.transitions.retry_delay`). If
+the interlock of a node refuses an order, the status section is wrong about the place of a resource. If later results do
+not correct it, the DC finds out: it probes nodes that are present, and fences absent ones.
 
 After an abort, the transition waits for the actions that are in progress, because the next decision should know their
 results. Stops, fencing and connections to remote nodes may take minutes, and fencing may wait for a person. So the DC
 waits for these only `SLOW_STOP_MS`, and then continues with everything that does not depend on them. A new view ends
 a transition at once. In both cases the next graph contains the running operations (`crm.policy.actions.unfinished`).
-Other slow operations, such as a live migration, go on as they were planned (`crm.core.controller.transitions.running_actions`).
+Other slow operations, such as a live migration, go on as they were planned
+(`crm.core.controller.transitions.running_actions`).
 """
 
 from __future__ import annotations

@@ -135,7 +135,10 @@ class KeepTable:
 
 @dataclass(frozen=True, slots=True)
 class KeepOff:
-    """Store which absent nodes are off, for a restarted crm (`crm.core.controller.last_member`). `data` has JSON values."""
+    """Store which absent nodes are off, for a restarted crm (`crm.core.controller.last_member`).
+
+    `data` has JSON values.
+    """
 
     data: Mapping[str, Any]
 

@@ -8,10 +8,11 @@ facts. So there are no votes, and no member can come to another result. If a mem
 graphs; a member that is not shutting down; a member of a quorate partition; the previous DC, so that the role does not
 move without a need; the largest previous partition; the longest membership; the lowest id.
 
-*The CIB* is the one with the highest standing (`crm.cib.replication.lineage`): changes of a minority never replace those of a
-quorate view. Among equal ones, a member that was part of a cluster until now comes first, then the highest version,
-then the DC, then the lowest id. A member whose copies on disk are all damaged offers no CIB. If there is such a member,
-and no other member has a CIB with a change in it, nothing is chosen. An empty configuration would stop all resources.
+*The CIB* is the one with the highest standing (`crm.cib.replication.lineage`): changes of a minority never replace
+those of a quorate view. Among equal ones, a member that was part of a cluster until now comes first, then the highest
+version, then the DC, then the lowest id. A member whose copies on disk are all damaged offers no CIB. If there is such
+a member, and no other member has a CIB with a change in it, nothing is chosen. An empty configuration would stop all
+resources.
 
 *Too old*: the chosen CIB names the feature set of the cluster (`crm_feature_set`). This is the one of the oldest
 member. It rises when the last older member is gone. From then on, members that do not support it may not join, because
@@ -59,8 +60,8 @@ class Facts:
     cib_feature_set: str = ""
     """The feature set in its CIB, on which its previous cluster had agreed."""
     places: Mapping[str, Mapping[str, Sequence[str] | None] | None] | None = None
-    """By node: the resources that may be active there, for the interlock (`crm.core.interlock`). This includes nodes outside
-    the group. None if the member's version has no interlock."""
+    """By node: the resources that may be active there, for the interlock (`crm.core.interlock`). This includes nodes
+    outside the group. None if the member's version has no interlock."""
     was_away: bool = False
     view_unsaved: bool = False
     """Its disk lacks the number of this view."""

@@ -2,8 +2,8 @@
 
 Theory of operation. While the crm of a member restarts, the member keeps its state for a grace time. It gets no orders,
 and its resources do not start elsewhere. Everything else continues. If that state may be outdated, the member counts as
-lost during its grace time (`crm.core.controller.election.may_be_outdated`). After a cold start the DC waits for all nodes,
-and decides nothing until they are there or their time is over. A crm that keeps crashing gets no grace time
+lost during its grace time (`crm.core.controller.election.may_be_outdated`). After a cold start the DC waits for all
+nodes, and decides nothing until they are there or their time is over. A crm that keeps crashing gets no grace time
 (`crm.core.controller.crashes`).
 """
 

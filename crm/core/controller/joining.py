@@ -1,8 +1,8 @@
 """This member's part in joining a view: its facts, the CIB that it takes over, and whether it is synchronised.
 
-Theory of operation. `crm.core.controller.join_rules` has the rules, which are the same for all members. This module handles
-the member's own facts, its CIB and its history. `crm.core.controller.held_remotes` adds what runs on its remote nodes. Each
-view begins with `begin`. When `Joining.completed` returns an agreement, the member is synchronised.
+Theory of operation. `crm.core.controller.join_rules` has the rules, which are the same for all members. This module
+handles the member's own facts, its CIB and its history. `crm.core.controller.held_remotes` adds what runs on its remote
+nodes. Each view begins with `begin`. When `Joining.completed` returns an agreement, the member is synchronised.
 """
 
 from __future__ import annotations

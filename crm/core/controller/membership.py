@@ -31,7 +31,7 @@ from crm.core.controller.status import (
     node_state_by_name,
     transient_attributes,
 )
-from crm.core.controller.status.reading import configured_nodes
+from crm.core.controller.status.reading import configured_nodes as configured_nodes
 from messaging.types import View
 
 

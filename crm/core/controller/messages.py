@@ -115,7 +115,10 @@ class Changes:
     load_percent: int = 0
     """How busy the sender's processor cores are, in percent. Only sent with results."""
     promises: tuple[int, ...] = ()
-    """Tickets of clients that wait for these changes (`crm.core.controller.pending_changes`). Only the sender knows them."""
+    """Tickets of clients that wait for these changes (`crm.core.controller.pending_changes`).
+
+    Only the sender knows them.
+    """
     number: int = 0
     """The number of a message with tickets. Every member confirms the message to the sender with this number."""
     refused: tuple[Refusal, ...] = ()

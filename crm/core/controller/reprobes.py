@@ -1,4 +1,5 @@
-"""The DC's part of looks (`crm.policy.reprobe_triggers`): keeps the attribute `#unwatched`, and remembers finished looks.
+"""The DC's part of looks (`crm.policy.reprobe_triggers`): keeps the attribute `#unwatched`, and remembers finished
+looks.
 
 Theory of operation. Each decision names what is not managed, and the DC adds that to the attribute of each node. So the
 next DC knows it, too. When a resource is managed again, the decisions have looks for it until the DC removes its word.

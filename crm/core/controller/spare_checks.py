@@ -5,9 +5,9 @@ spread over a round. A check goes straight to the executor, and no other member 
 and goes on when the DC changes.
 
 A check never changes the history, because it knows nothing of the DC's transition. Its finding becomes a transient
-attribute of the node, an event and an alert. The DC then confirms it with a look of its own (`crm.policy.reprobe_triggers`),
-whose result counts like that of any probe. With `spare-check-action=report`, it does that for a second copy only before
-it starts the resource. It never does that for a check that has failed or timed out.
+attribute of the node, an event and an alert. The DC then confirms it with a look of its own
+(`crm.policy.reprobe_triggers`), whose result counts like that of any probe. With `spare-check-action=report`, it does
+that for a second copy only before it starts the resource. It never does that for a check that has failed or timed out.
 
 Any later result of the resource on that node replaces the finding.
 """

@@ -22,9 +22,9 @@ A resource that always fails soon after its start would be restarted hundreds of
 failure on, its first check is postponed, each time twice as long (`backoff`). It is treated like a `start-delay`:
 nothing waits for it, and the load on the node stays low.
 
-`crm.core.executor.results` says what the answer of an agent means for its resource. `crm.core.executor.definitions` says which
-agent and parameters apply after the configuration has changed. `crm.core.executor.missing_agent` says which answers need a
-confirmation, and `crm.core.executor.reprobes` which results of a look are recorded.
+`crm.core.executor.results` says what the answer of an agent means for its resource. `crm.core.executor.definitions`
+says which agent and parameters apply after the configuration has changed. `crm.core.executor.missing_agent` says which
+answers need a confirmation, and `crm.core.executor.reprobes` which results of a look are recorded.
 
 Fence devices are not probed by running an agent. They count as started if this executor started them.
 

@@ -1,8 +1,8 @@
 """Finds problems of a cluster's fencing before a node has to be fenced.
 
 Theory of operation. `review` gets the configuration and facts about the devices (`Facts`). The result has the ways to
-fence each node (`crm.core.fencing.fence_methods`), and the findings. An error means that a node could not be fenced, or that the
-cluster would wrongly treat it as fenced. A warning means a problem that appears only in some situations.
+fence each node (`crm.core.fencing.fence_methods`), and the findings. An error means that a node could not be fenced, or
+that the cluster would wrongly treat it as fenced. A warning means a problem that appears only in some situations.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The messages between members and remote machines, and the connection that carries them."""
+"""The messages between members and remote machines, and the connection that carries them. Read `connection` first."""
 
 import os
 

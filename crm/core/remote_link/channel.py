@@ -1,13 +1,13 @@
 """Connects a member and a remote machine: JSON objects over TCP, with mutual TLS.
 
-Theory of operation. The remote machine listens, and members connect. Certificates of the cluster (`crm.config.certificates`)
-prove both ends: the member checks that it reached the remote machine with the expected name, and the machine checks
-that its client is a member. JSON objects then travel complete and in order, in the frames of the local API
-(`agents.common.ipc.wire`). A `Stream` is either end.
+Theory of operation. The remote machine listens, and members connect. Certificates of the cluster
+(`crm.config.certificates`) prove both ends: the member checks that it reached the remote machine with the expected
+name, and the machine checks that its client is a member. JSON objects then travel complete and in order, in the frames
+of the local API (`agents.common.ipc.wire`). A `Stream` is either end.
 
-Both ends first send `GREETING` in clear text. Versions before 0.2 use gRPC instead (`older_versions`), which needs three to
-four times as much CPU time on an idle connection. A member that gets no greeting connects by gRPC. A remote machine
-starts a gRPC server for the first client that begins with TLS, and passes such clients on to it.
+Both ends first send `GREETING` in clear text. Versions before 0.2 use gRPC instead (`older_versions`), which needs
+three to four times as much CPU time on an idle connection. A member that gets no greeting connects by gRPC. A remote
+machine starts a gRPC server for the first client that begins with TLS, and passes such clients on to it.
 
 Limits apply to everything that a client can make a remote machine keep: connections, streams, the time for a handshake,
 the size of an object, and unsent objects.

@@ -9,8 +9,8 @@ before they run: reading methods need read permission on `<cib>`, everything els
 method that ignores the lists is closed, not open.
 
 The same rules apply to users behind the gateway. A certificate identifies them, and is valid while the CIB lists it
-(`crm.cib.records.certificates`). They are never root or hacluster, whatever the gateway says. Users of the web console have a
-session instead, signed with this cluster's key (`crm.daemon.auth.sessions`). A session can belong to root.
+(`crm.cib.records.certificates`). They are never root or hacluster, whatever the gateway says. Users of the web console
+have a session instead, signed with this cluster's key (`crm.daemon.auth.sessions`). A session can belong to root.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Checks logins: a password of this machine, or a certificate of this cluster and its key.
 
-Theory of operation. The daemon starts a separate process, `python -m crm.daemon.auth.logins`, which reads the proof from
-standard input and returns the user. So PAM, whose modules may block or crash, and the libraries for certificates stay
-out of the daemon. A browser proves a certificate by signing a challenge; the key never leaves the browser.
+Theory of operation. The daemon starts a separate process, `python -m crm.daemon.auth.logins`, which reads the proof
+from standard input and returns the user. So PAM, whose modules may block or crash, and the libraries for certificates
+stay out of the daemon. A browser proves a certificate by signing a challenge; the key never leaves the browser.
 """
 
 from __future__ import annotations

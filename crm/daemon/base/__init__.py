@@ -1,0 +1,1 @@
+"""What all parts of the crm use: clocks, tasks, settings, and the other members. Read `group` first."""

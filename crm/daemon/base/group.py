@@ -1,8 +1,8 @@
 """Connects the crm to its group, which consists of the crms of all members. Messaging carries what they send.
 
 Theory of operation. Messaging's events are handled in their order, one at a time. The first byte of a message is its
-`Topic`. A time stamp follows, which keeps the records of all nodes in order (`crm.core.events.clock`). Each multicast ends
-with exactly one call of the receiver: it was delivered, or it was not.
+`Topic`. A time stamp follows, which keeps the records of all nodes in order (`crm.core.events.clock`). Each multicast
+ends with exactly one call of the receiver: it was delivered, or it was not.
 
 The crm vouches for itself from its event loop, so messaging notices a loop that hangs. While messaging restarts, this
 module tries to connect again.

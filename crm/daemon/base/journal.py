@@ -2,11 +2,11 @@
 disk.
 
 Theory of operation. Each event, decision, action and result is one flat record: `seq` (counts from 1 in each process),
-`event` (its name), `time_ms` (wall clock), `mono_ms`, `order` (`crm.core.events.clock`: sorts the records of all nodes),
-`node` (which recorded it), `cause` (`crm.core.events.causes`: the id that all consequences of one cause share), and its own
-fields. The last `RING` records stay in memory for later questions, with long lists shortened. Listeners (subscribers,
-the event log on disk, alerts, metrics) get each record at once. The log line is the same record in words. Details
-appear in the log only at level `debug`.
+`event` (its name), `time_ms` (wall clock), `mono_ms`, `order` (`crm.core.events.clock`: sorts the records of all
+nodes), `node` (which recorded it), `cause` (`crm.core.events.causes`: the id that all consequences of one cause share),
+and its own fields. The last `RING` records stay in memory for later questions, with long lists shortened. Listeners
+(subscribers, the event log on disk, alerts, metrics) get each record at once. The log line is the same record in words.
+Details appear in the log only at level `debug`.
 
 `stamp` and `hear` put the order of records into messages between nodes, so that a consequence on one node sorts after
 its cause on another.

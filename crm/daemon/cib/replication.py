@@ -4,8 +4,8 @@ Theory of operation. The replica's effects are performed in their order. A threa
 must not delay heartbeats, and the replica hears when a document is on the disk. Each client's request is a future,
 which the replica's `Reply` resolves.
 
-A large change, and a large copy of another member, are prepared in a thread (`crm.cib.replication.prepared`). The next event from
-messaging waits for that, so the order stays the same.
+A large change, and a large copy of another member, are prepared in a thread (`crm.cib.replication.prepared`). The next
+event from messaging waits for that, so the order stays the same.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Connects this member to remote nodes: runs the operations of `ocf:pacemaker:remote`, and passes orders to the
 executors there.
 
-Theory of operation. `crm.core.remote_link.connection` makes all decisions. This module gives it the operations, the orders
-and the messages of the machine as events, and performs its effects.
+Theory of operation. `crm.core.remote_link.connection` makes all decisions. This module gives it the operations, the
+orders and the messages of the machine as events, and performs its effects.
 
 Orders for a remote node reach this member as its `router`. Reports of the machine are published like this node's own,
 with the remote node's id. A connected machine also gets the outline of the resources, its secret parameters, and the

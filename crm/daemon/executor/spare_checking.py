@@ -1,4 +1,5 @@
-"""Connects the checks of spare nodes (`crm.core.controller.spare_checks`) with their timer, the policy worker and the executors.
+"""Connects the checks of spare nodes (`crm.core.controller.spare_checks`) with their timer, the policy worker and the
+executors.
 
 Each member asks its own worker for the list of checks: once in each round, and again when the list may be outdated.
 """

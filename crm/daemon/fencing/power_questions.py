@@ -1,8 +1,8 @@
 """Asks the fence devices about the power of living members. `fencing.power_reports` decides when, and what follows.
 
 Theory of operation. The agent runs on the member that monitors the device, where the two take turns
-(`agents.runner.standards.stonith.Sessions`). After the answer, the member in question gets a call. Any reply proves that it has outlived
-the answer, also the error of an earlier version.
+(`agents.runner.standards.stonith.Sessions`). After the answer, the member in question gets a call. Any reply proves
+that it has outlived the answer, also the error of an earlier version.
 
 Each question and each answer goes to all members. Each member stores the answers "off", because it may restart while
 the node in question is cut off.

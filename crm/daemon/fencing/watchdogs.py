@@ -15,7 +15,8 @@ policy engine makes a new decision about a present node. A target that has agree
 resume: the order is stored there.
 
 The DC writes `have-watchdog`, so that commands and status know that nodes can be fenced without any device. It does so
-again when a client has replaced the configuration. Its own decisions do not wait for that (`crm.daemon.scheduler.requests`).
+again when a client has replaced the configuration. Its own decisions do not wait for that
+(`crm.daemon.scheduler.requests`).
 """
 
 from __future__ import annotations

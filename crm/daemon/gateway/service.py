@@ -1,8 +1,8 @@
 """Implements the methods of cluster.proto.
 
 Theory of operation. Each call has its own connection to the node's daemon. All requests on it are made in the user's
-name. If the user disconnects, the connection ends, and its requests with it. Verbs (`crm.admin.verbs`) block while they wait
-for answers, so a limited number of threads runs them.
+name. If the user disconnects, the connection ends, and its requests with it. Verbs (`crm.admin.verbs`) block while they
+wait for answers, so a limited number of threads runs them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Registers the methods of the local API, which shell, tools and agents call on this node.
+"""Registers the methods of the local API, which shell, tools and agents call on this node. Read `base` first.
 
 Theory of operation. A method checks its parameters and the client's permissions (`crm.daemon.auth.access`), asks the
 responsible part of the daemon, and waits if the answer takes time. Questions that only the DC can answer go to it

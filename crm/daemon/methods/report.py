@@ -1,8 +1,8 @@
 """API method for support reports: the logs and decisions of another member.
 
-Theory of operation. Each member packs its own files in a process of its own (`crm.admin.verbs.report`), because that can take
-a minute, and the daemon must not wait. The archive travels as a message between the members. Only root gets it: logs
-say more than the access control lists of the CIB permit.
+Theory of operation. Each member packs its own files in a process of its own (`crm.admin.verbs.report`), because that
+can take a minute, and the daemon must not wait. The archive travels as a message between the members. Only root gets
+it: logs say more than the access control lists of the CIB permit.
 """
 
 from __future__ import annotations

@@ -5,7 +5,8 @@ value.
 
 Theory of operation. The node that gets the request writes its own file and asks every other member of the view to write
 theirs. The answer names absent nodes, which get the values later through `secret.sync`. Values travel over the links
-between the nodes, like the whole CIB. Each member passes a new value on to its remote nodes (`crm.daemon.executor.remotes`).
+between the nodes, like the whole CIB. Each member passes a new value on to its remote nodes
+(`crm.daemon.executor.remotes`).
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Writes the output of agents to the node's log and its events.
 
-Theory of operation. Each run with output becomes one record, `agent_said`, with the lines that `agents.runner.diagnosis.agent_output`
-selected. A recurring operation that repeats its output (numbers aside) is recorded once an hour: an agent that
-complains every ten seconds must not push everything else out of the log. Mere information counts as a detail among the
-events. It still goes to the log, where people look for it.
+Theory of operation. Each run with output becomes one record, `agent_said`, with the lines that
+`agents.runner.diagnosis.agent_output` selected. A recurring operation that repeats its output (numbers aside) is
+recorded once an hour: an agent that complains every ten seconds must not push everything else out of the log. Mere
+information counts as a detail among the events. It still goes to the log, where people look for it.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
 """Runs alert agents for the records of this node.
 
-Theory of operation. The core (`crm.health.alerts`) decides which agents run, for which recipients and in which order. This
-module runs each agent as a process with a time limit, and reports its result to the core. It reads the configuration
-again when the CIB says that it changed. The result of a fencing is known only to the member that asked for it, but all
-members run their alert agents for it. So that member sends the result to the others.
+Theory of operation. The core (`crm.health.alerts`) decides which agents run, for which recipients and in which order.
+This module runs each agent as a process with a time limit, and reports its result to the core. It reads the
+configuration again when the CIB says that it changed. The result of a fencing is known only to the member that asked
+for it, but all members run their alert agents for it. So that member sends the result to the others.
 
-Agents run as a user of their own (`crm.daemon.observers.alertuser`). They get a clean environment (without the daemon's PYTHON*
-variables) with the cluster's tools in their PATH. Their output is kept only for the record of a failure.
+Agents run as a user of their own (`crm.daemon.observers.alertuser`). They get a clean environment (without the daemon's
+PYTHON* variables) with the cluster's tools in their PATH. Their output is kept only for the record of a failure.
 """
 
 from __future__ import annotations

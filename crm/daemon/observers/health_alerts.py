@@ -1,9 +1,9 @@
 """Tells people about outages and other findings of health, once for the whole cluster.
 
 Theory of operation. Only the DC speaks. It gets a picture of the health from its policy worker, shortly after each
-event, and `crm.health.alerts.incident_reporter` turns that into incidents. The DC exchanges the incidents with all members before it
-judges in a new view, and before and after each delivery. Each member saves them. So a new DC neither repeats nor loses
-a message, unless the old one has died between a delivery and the exchange.
+event, and `crm.health.alerts.incident_reporter` turns that into incidents. The DC exchanges the incidents with all
+members before it judges in a new view, and before and after each delivery. Each member saves them. So a new DC neither
+repeats nor loses a message, unless the old one has died between a delivery and the exchange.
 
 If the DC cannot deliver a message, the other members try. If none can, the message waits for the next attempt.
 Without a recipient for such messages, nothing here runs.

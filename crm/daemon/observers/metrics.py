@@ -1,11 +1,11 @@
 """Serves metrics to Prometheus over HTTP, and collects them on request.
 
-Theory of operation. There are three sources: counters made from the event log (`crm.health.metrics.counts`), the state of this
-daemon and of messaging, and the state of the cluster, which the policy worker reads from the CIB
-(`crm.health.metrics.pacemaker`, `crm.health.metrics.health`). The last one is reused while the CIB and the daemon's status stay the
-same, for `FRESH_S` at most, since rules and failure timeouts change its meaning. The older text is also served while
-the worker decides or rests (`REST`). So a decision waits for one scrape at most, and many scrapes do not delay it for
-long. An older text never says that the health is good.
+Theory of operation. There are three sources: counters made from the event log (`crm.health.metrics.counts`), the state
+of this daemon and of messaging, and the state of the cluster, which the policy worker reads from the CIB
+(`crm.health.metrics.pacemaker`, `crm.health.metrics.health`). The last one is reused while the CIB and the daemon's
+status stay the same, for `FRESH_S` at most, since rules and failure timeouts change its meaning. The older text is also
+served while the worker decides or rests (`REST`). So a decision waits for one scrape at most, and many scrapes do not
+delay it for long. An older text never says that the health is good.
 
 Everyone who reaches the port may connect, so everything has a limit: the number of connections, the size of a request,
 and the time to send it and to read the answer. Requests that arrive while one is being answered get the same answer.

@@ -1,9 +1,9 @@
 """Decides about a small change of the CIB, such as one failed resource, without scheduling the whole cluster.
 
-Theory of operation. `IncrementalScheduler` remembers the last CIB that needed no actions. The next one may differ from it only
-in the histories and fail counts of some resources. Then all other resources still need no actions, because a resource
-depends only on its component (`crm.policy.related`) and on the load of the nodes. So the policy engine gets a small CIB
-with all nodes, the changed components and the fence devices.
+Theory of operation. `IncrementalScheduler` remembers the last CIB that needed no actions. The next one may differ from
+it only in the histories and fail counts of some resources. Then all other resources still need no actions, because a
+resource depends only on its component (`crm.policy.related`) and on the load of the nodes. So the policy engine gets a
+small CIB with all nodes, the changed components and the fence devices.
 
 Its answer counts only if the other resources could not change it: every resource of the part runs and stays where it
 is, because of its score and not because another node has more resources; and no node is fenced. Otherwise, and after

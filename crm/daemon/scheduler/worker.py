@@ -5,12 +5,12 @@ Theory of operation. The worker reads questions from a socket pair and answers t
 header (number, seconds since the epoch, length) and the CIB. An answer is a header (number, verdict, length) and the
 transition graph in pieces (`graph_pieces`), or the text of an error. Questions about metrics and about the checks of
 spare nodes also come here. Between questions the worker keeps only parsed parts of the CIB (`Documents`) and the last
-idle state (`IncrementalScheduler`), which change no answer. It collects garbage only between questions. When crm ends, the
-socket closes and the worker ends too.
+idle state (`IncrementalScheduler`), which change no answer. It collects garbage only between questions. When crm ends,
+the socket closes and the worker ends too.
 
 crm forks the worker before it loads its own modules, so that both share the memory of the interpreter, of lxml and of
-the modules in `SHARED`. Only the worker imports the engine. A fresh process (`python -m crm.daemon.scheduler.worker`) replaces a
-worker that was killed or takes longer than `DECISION_LIMIT_S`.
+the modules in `SHARED`. Only the worker imports the engine. A fresh process (`python -m crm.daemon.scheduler.worker`)
+replaces a worker that was killed or takes longer than `DECISION_LIMIT_S`.
 """
 
 from __future__ import annotations
@@ -202,7 +202,10 @@ def describe(document: bytes, epoch_s: int, documents: Documents) -> tuple[int, 
 
 
 def survey(question: bytes, epoch_s: int, documents: Documents) -> tuple[int, bytes]:
-    """Return a `crm.health.alerts.health_snapshot.Picture`. The question has the CIB, a zero byte and the daemon's status."""
+    """Return a `crm.health.alerts.health_snapshot.HealthSnapshot`.
+
+    The question has the CIB, a zero byte and the daemon's status.
+    """
     try:
         from crm.health.alerts.selection import picture_of
         from crm.health.finding import Identity

@@ -1,9 +1,9 @@
 """Repeat past decisions with the installed policy engine.
 
 Theory of operation. The daemon keeps the input of each decision, and records the decision in words
-(`crm.core.controller.transitions.plan`). The same engine makes the same decision from the same input. So a difference shows what an
-upgrade changes. A record names the file of its input. Each node numbers these files, and uses the numbers again. So
-the node and the time of the decision have to match, too.
+(`crm.core.controller.transitions.plan`). The same engine makes the same decision from the same input. So a difference
+shows what an upgrade changes. A record names the file of its input. Each node numbers these files, and uses the numbers
+again. So the node and the time of the decision have to match, too.
 
 The DC does not carry out exactly what the engine has decided. It adds looks, which count as probes, and beside slow
 operations it uses only a part. So the record has the engine's own plan in `decided`. Versions before 0.5.0 lack that

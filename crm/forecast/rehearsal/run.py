@@ -18,7 +18,7 @@ from crm.forecast.rehearsal.fault_simulation import Stage, Times
 from crm.forecast.rehearsal.faults import Fault, Unwatched
 from crm.forecast.rehearsal.needs import Needs
 from crm.forecast.rehearsal.outcome import Effect, Outcome, Outcomes
-from crm.forecast.rehearsal.reasons import why_down
+from crm.forecast.rehearsal.reasons import why_down as why_down
 from crm.forecast.rehearsal.votes import Votes
 from crm.policy.forecast import agent_decides
 from crm.policy.related import related

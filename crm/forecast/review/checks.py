@@ -1,9 +1,9 @@
 """Compare a configuration with its agents, and ask the policy engine about it.
 
-Theory of operation. `crm.cib.validation.verify` judges the configuration itself: grammar, references, values of options. This
-module compares resources with the metadata of their agents. It reports unknown agents and parameters, missing required
-parameters, and values of the wrong type. A `Catalogue` finds the agents on this node. Classes that cannot be listed
-here are not checked.
+Theory of operation. `crm.cib.validation.verify` judges the configuration itself: grammar, references, values of
+options. This module compares resources with the metadata of their agents. It reports unknown agents and parameters,
+missing required parameters, and values of the wrong type. A `Catalogue` finds the agents on this node. Classes that
+cannot be listed here are not checked.
 
 `crm.forecast.review.problems` lists these checks with all others.
 """

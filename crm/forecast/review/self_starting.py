@@ -1,6 +1,7 @@
 """Find resources that systemd can start without the cluster, because their unit, or what triggers it, is enabled.
 
-Such a resource can run on two nodes. `agents.runner.systemd.triggers` explains why the cluster cannot prevent this alone.
+Such a resource can run on two nodes. `agents.runner.systemd.triggers` explains why the cluster cannot prevent this
+alone.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Schedules alerts, with a queue for each recipient.
 
-Theory of operation. A record becomes events for alerts (`crm.health.alerts.alert_events`), and each event becomes a job for
-every recipient that wants it. A recipient's jobs run one after the other, in the order of the events. Recipients do not
-wait for one another, but at most `MAX_RUNNING` agents run at a time. A recipient with a slow agent may have
+Theory of operation. A record becomes events for alerts (`crm.health.alerts.alert_events`), and each event becomes a job
+for every recipient that wants it. A recipient's jobs run one after the other, in the order of the events. Recipients do
+not wait for one another, but at most `MAX_RUNNING` agents run at a time. A recipient with a slow agent may have
 `MAX_WAITING` jobs. Further jobs are dropped and counted. A record reports the first dropped one as soon as the
 recipient's agent ends, and the others when the queue is empty again, or in hundreds. An agent that fails repeatedly for
 the same reason is reported once. The cluster never waits for an alert.

@@ -8,7 +8,8 @@ The stored form has one JSON list a line, so damage costs only the damaged lines
 
     [BEGIN_MS, END_MS, EVIDENCE, KIND, TEXT, CAUSE, [SERVICE, ...]]
 
-The text says why a service is down or unknown. For one that is up, it names the nodes (`crm.health.availability.last_served`).
+The text says why a service is down or unknown. For one that is up, it names the nodes
+(`crm.health.availability.last_served`).
 """
 
 from __future__ import annotations

@@ -47,7 +47,9 @@ class Entry:
     """Its last attempt had no result."""
     begun_for: str = ""
     occasion: str = ""
-    """The occasions of `CheckSchedule.repeat_for` at the beginning of its last attempt, and of the last one with a result."""
+    """The occasions of `CheckSchedule.repeat_for` at the beginning of its last attempt, and of the last one with a
+    result.
+    """
     pause_ms: int = 0
     suspected: frozenset[tuple[str, str, str]] = frozenset()
     """The obstacles of the last attempt, whether they are confirmed or not."""

@@ -67,7 +67,7 @@ class Found:
 
 
 class Results:
-    """`about`: the answer of the API's `crm.health.status`."""
+    """`about`: the answer of the API's `status`."""
 
     def __init__(self, state: ClusterState, about: Mapping[str, Any]) -> None:
         self._state = state

@@ -6,7 +6,8 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from crm.core.events.given_reasons import SHOWN_S, reason_in
+from crm.core.events.given_reasons import SHOWN_S as SHOWN_S
+from crm.core.events.given_reasons import reason_in as reason_in
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Level

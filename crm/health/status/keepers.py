@@ -120,7 +120,9 @@ _LISTS: Final = (
 )
 """These name all their settings or folders, and each is a fault of its own."""
 _WHILE_NEEDED: Final = {
-    replication_record.KEPT: "Keep them: they may be the last copy. Wait until a primary serves, and this node has all its data.",
+    replication_record.KEPT: (
+        "Keep them: they may be the last copy. Wait until a primary serves, and this node has all its data."
+    ),
     replication_record.UNARCHIVED: "Repair archive_command.",
 }
 """Remedies for the time in which a node's kept files may be the last copy."""

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
-from crm.admin.verbs.constraints.bans import Ban
+from crm.admin.verbs.constraints.bans import Ban as Ban
 from crm.admin.verbs.replicas.replication import Standby
 from crm.cib.records.updates import Update
 from crm.health.checks.results import Checked

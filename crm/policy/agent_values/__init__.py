@@ -1,4 +1,4 @@
-"""Gives forecasts the node attributes and promotion scores that agents will set.
+"""Gives forecasts the node attributes and promotion scores that agents will set. Read `setters` first.
 
 | module | job |
 |---|---|

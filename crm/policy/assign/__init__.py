@@ -1,5 +1,7 @@
 """Assigns each resource to a node, from state and constraints (docs/internals/policy-engine/assignment.md).
 
+Read `primitive` first.
+
 Theory of operation. `assign` computes the scores of all nodes for each resource (`criteria`), and adds the constraints
 that follow from the structure of resources (`implicit`). Then it assigns the top-level resources one after the other.
 To assign one, others may have to be assigned first. Each module handles one kind of resource (`primitive`, `group`,

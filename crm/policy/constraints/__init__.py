@@ -1,1 +1,1 @@
-"""Reads location, colocation and ordering constraints. `read` calls one module for each kind."""
+"""Reads location, colocation and ordering constraints. `read` calls one module for each kind. Read `read` first."""

@@ -1,8 +1,8 @@
 """Finds the state of a resource on a node from its whole history.
 
-A live migration may have moved a resource to a node that has sent no status since (`crm.cib.records.live_migrations`). If the
-node can be reached, the resource is probed there. Otherwise, the resource counts as active there, so that it starts on
-no other node.
+A live migration may have moved a resource to a node that has sent no status since (`crm.cib.records.live_migrations`).
+If the node can be reached, the resource is probed there. Otherwise, the resource counts as active there, so that it
+starts on no other node.
 
 A history may also say nothing about the state: a refresh has emptied it, its only monitor has no result yet, or its
 only result is a failure that has expired. The resource may run there unseen, and `crm.policy.actions.probes` keeps it

@@ -1,5 +1,7 @@
 """Knows the copies of replicated data: what each one has, and which of them may become the primary.
 
+Read `copies` first.
+
 | module | job |
 |---|---|
 | `records` | translates what the agents record about their standbys |

@@ -1,7 +1,7 @@
 """Condenses what DRBD says about one node's copy into a word, and says what that word means for a standby.
 
-Each member keeps the word in the node attribute `drbd-RSC` (`crm.daemon.observers.drbd_watch`). A change of an attribute makes
-the cluster decide again, so the words are coarse, and a healthy copy has the same word in both roles.
+Each member keeps the word in the node attribute `drbd-RSC` (`crm.daemon.observers.drbd_watch`). A change of an
+attribute makes the cluster decide again, so the words are coarse, and a healthy copy has the same word in both roles.
 """
 
 from __future__ import annotations

@@ -1,1 +1,4 @@
-"""Builds the tree of resources from the configuration, with one module for each kind of resource."""
+"""Builds the tree of resources from the configuration, with one module for each kind of resource.
+
+Read `unpack` first.
+"""

@@ -1,9 +1,9 @@
 """Provides a test environment for one agent: its own folders, small versions of the cluster's commands, and a watch on
 all processes that it starts.
 
-Theory of operation. Each action runs as in the cluster (`agents.runner.core`). This process adopts everything that an action
-leaves running (as a child subreaper, prctl(2)). So all processes of the service are its descendants, even if they have
-detached themselves. Only these processes are ever ended here.
+Theory of operation. Each action runs as in the cluster (`agents.runner.core`). This process adopts everything that an
+action leaves running (as a child subreaper, prctl(2)). So all processes of the service are its descendants, even if
+they have detached themselves. Only these processes are ever ended here.
 
 An action hangs if it exceeds the timeout that the agent itself asks for. Authors with quick actions can set
 `patience_s`. Then a run that does nothing for this time is ended earlier. Its processes either use nearly no CPU time

@@ -1,2 +1,5 @@
 """Commands of `crm cluster`: create a cluster, control this node's service, add and remove nodes, show links and
-quorum."""
+quorum.
+
+Read `level` first.
+"""

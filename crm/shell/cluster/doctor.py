@@ -1,8 +1,8 @@
 """Test the network between this node and the others for `crm cluster doctor`, and say how to fix its problems.
 
-`messaging.links.doctor` tries unicast, multicast, broadcast and TCP on every link in both directions. The daemons do this
-while they run. Otherwise this command opens a session of its own. This module turns the findings into one table for
-each link, and one sentence with the remedy for each finding that needs action.
+`messaging.links.doctor` tries unicast, multicast, broadcast and TCP on every link in both directions. The daemons do
+this while they run. Otherwise this command opens a session of its own. This module turns the findings into one table
+for each link, and one sentence with the remedy for each finding that needs action.
 """
 
 from __future__ import annotations

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from crm.shell.session import LiveSession, ShellError
+from messaging.links.silent_links import silent_links as silent_links
 
 ROTATION_LIMIT_S: Final = 60.0
 POLL_S: Final = 0.1

@@ -1,8 +1,9 @@
 """Describe votes and quorum for `crm cluster quorum`, now and in assumed situations.
 
 Theory of operation. The standing (votes, rules, which nodes have been seen, whose votes count) comes from the daemon,
-or from a vigil.toml. `messaging.quorum.forecast` computes the verdict for each side of an assumed split, with the arithmetic
-of the daemons. The consequences of a verdict depend on two options of the CIB: `no-quorum-policy` and fencing.
+or from a vigil.toml. `messaging.quorum.forecast` computes the verdict for each side of an assumed split, with the
+arithmetic of the daemons. The consequences of a verdict depend on two options of the CIB: `no-quorum-policy` and
+fencing.
 """
 
 from __future__ import annotations

@@ -9,8 +9,8 @@ For each node:
     online    the update's standby ends, the cluster is idle again, and the node's standbys follow
 
 The first problem ends the update and leaves the node in its current state. The progress and the standby are in the
-configuration (`crm.cib.records.updates`), so they survive every restart, and `--resume` continues on any node. A node is done
-only if its command has ended without an error.
+configuration (`crm.cib.records.updates`), so they survive every restart, and `--resume` continues on any node. A node
+is done only if its command has ended without an error.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from crm.cib.records.updates import Step
+from crm.cib.records.updates import Step as Step
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,1 +1,1 @@
-"""Tree of commands: its levels, short forms, and replacements for commands of crmsh."""
+"""Tree of commands: its levels, short forms, and replacements for commands of crmsh. Read `tree` first."""

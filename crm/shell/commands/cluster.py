@@ -5,12 +5,15 @@ from __future__ import annotations
 from crm.shell.cluster import init_and_join
 
 # isort: split
+from crm.shell.cluster import start_stop
 
 # isort: split
 from crm.shell.cluster import (
     accepting,
+    all_nodes,
     backing_up,
     certificates,
+    diagnostics,
     installing,
     inviting,
     nodes,
@@ -27,17 +30,17 @@ __all__ = [
     "app",
     "backing_up",
     "certificates",
-    "everywhere",
+    "all_nodes",
     "installing",
     "inviting",
     "accepting",
-    "looking",
+    "diagnostics",
     "init_and_join",
     "nodes",
     "reloading",
     "rolling",
     "rotating",
-    "running",
+    "start_stop",
     "serving_alone",
     "upgrading",
     "votes",

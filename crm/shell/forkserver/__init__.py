@@ -1,1 +1,4 @@
-"""Starts commands quickly, in a process that has their modules loaded already (docs/internals/decisions/0014)."""
+"""Starts commands quickly, in a process that has their modules loaded already (docs/internals/decisions/0014).
+
+Read `client` first.
+"""

@@ -3,7 +3,8 @@
 It builds `client.c` and puts it in the place of the scripts for the commands. Without a compiler the scripts stay: they
 do the same, and take the time of an interpreter's start. The resource agents get their programs in the same way.
 
-`setup.py` does this for each wheel. `python -m crm.shell.forkserver.build` does it for an existing or editable installation.
+`setup.py` does this for each wheel. `python -m crm.shell.forkserver.build` does it for an existing or editable
+installation.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Starts every command: in the node's warm process if possible, else in this process.
 
-Theory of operation. A short command spends most of its time on imports. The warm process (`crm.shell.forkserver.process`) has
-already loaded the modules. This client sends it the command line, the environment and the umask, and the file
-descriptors of the working directory and the standard streams. Then it passes on signals, and waits for the exit code.
+Theory of operation. A short command spends most of its time on imports. The warm process
+(`crm.shell.forkserver.process`) has already loaded the modules. This client sends it the command line, the environment
+and the umask, and the file descriptors of the working directory and the standard streams. Then it passes on signals,
+and waits for the exit code.
 
 If there is no warm process, or if it refuses the request, the command runs in this process. It refuses requests of
 other users and installations, and interactive commands. This is decided before the command begins: the warm process

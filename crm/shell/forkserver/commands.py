@@ -41,7 +41,10 @@ COMMANDS: Final = {
 }
 """Names of the commands, with the module that has the function `main` of each."""
 WITH_DATACLASSES: Final = ("crm", "vigil", "crm_mon", "crm_simulate", "crm_verify")
-"""Commands that always define many dataclasses. The others would only lose time with `agents.common.process.dataclass_cache`."""
+"""Commands that always define many dataclasses.
+
+The others would only lose time with `agents.common.process.dataclass_cache`.
+"""
 METHODS: Final = "commands"
 """Name of that cache. The warm process shares it."""
 COLLECT_AFTER: Final = 50_000

@@ -1,9 +1,10 @@
 """Runs commands in forks of one process that has their modules loaded already: the warm process of a node.
 
-Theory of operation. The crm daemon (`crm.daemon.base.forkserver`) passes the listening socket RUN_DIR/warm.sock to this process.
-Only the daemon's user may connect there. The process forks for each connection. The child reads the request, takes over
-the caller's limits and groups (`crm.shell.forkserver.caller`), and runs the command. If that is not possible, it closes the
-connection, and the command runs in the calling process. The parent does not read requests, so none can harm the next.
+Theory of operation. The crm daemon (`crm.daemon.base.forkserver`) passes the listening socket RUN_DIR/warm.sock to this
+process. Only the daemon's user may connect there. The process forks for each connection. The child reads the request,
+takes over the caller's limits and groups (`crm.shell.forkserver.caller`), and runs the command. If that is not
+possible, it closes the connection, and the command runs in the calling process. The parent does not read requests, so
+none can harm the next.
 
 When a command has ended, the child reports which modules it had to load. The parent loads them while it is idle, and
 builds the commands that they define. The process has no state that could be lost. It ends after an hour without
@@ -30,6 +31,7 @@ from importlib import import_module
 from itertools import islice
 from typing import Any, Final, NoReturn
 
+from agents import PACKAGES
 from agents.common.process.dataclass_cache import Methods
 from crm.shell.forkserver.caller import Surroundings, adopt, begin_session
 from crm.shell.forkserver.client import DONE, GO, MAGIC, STREAMS
@@ -46,10 +48,9 @@ IDLE_MS: Final = 5
 UNUSED_MS: Final = 3_600_000
 """Time in milliseconds without a request after which the process ends."""
 LEARNT_BYTES: Final = 100_000
-OURS: Final = ("crm", "agents", "messaging", "fencing")
 LIBRARIES: Final = frozenset(
     (
-        *OURS,
+        *PACKAGES,
         *("lxml", "typer", "click", "rich", "pygments", "markdown_it", "mdurl", "shellingham"),
         *("pydantic", "pydantic_core", "annotated_types", "typing_extensions", "typing_inspection"),
         *("prompt_toolkit", "wcwidth", "jinja2", "markupsafe", "annotated_doc"),
@@ -343,7 +344,7 @@ def _read_at_start(environment: Any) -> dict[bytes, bytes]:
 
 def _our_files() -> list[str]:
     """Return the files of the loaded modules that belong to Vigil."""
-    ours = (module for name, module in list(sys.modules.items()) if name.partition(".")[0] in (*OURS, "__main__"))
+    ours = (module for name, module in list(sys.modules.items()) if name.partition(".")[0] in (*PACKAGES, "__main__"))
     return [file for module in ours if (file := getattr(module, "__file__", None))]
 
 

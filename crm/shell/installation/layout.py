@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agents import PACKAGES
 from crm.shell.forkserver.commands import COMMANDS
 
 HOME: Final = Path("/usr/lib/vigil")
@@ -23,7 +24,6 @@ SCRIPTS: Final = SHARE / "scripts"
 UNITS: Final = Path("/usr/lib/systemd/system")
 PROGRAMS: Final = Path("/usr/bin")
 AGENTS: Final = Path("/usr/lib/ocf/resource.d/vigil")
-PACKAGES: Final = ("agents", "crm", "fencing", "messaging")
 _INTERNAL: Final = ("vigil-announce", "vigil-ask", "vigil-start")
 _COPIES: Final = {
     "/etc/logrotate.d/vigil": "system/vigil.logrotate",

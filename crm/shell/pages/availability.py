@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from crm.admin.verbs.overview.words import duration
 from crm.health.availability.from_events import Row, Span, State
-from crm.health.availability.report import Answer
+from crm.health.availability.report import Answer as Answer
 
 MARKS: Final = {"DOWN|MONTH|SERVICE|AVAILABLE|OUTAGES|UNKNOWN": "bold", "node|failure|change|other": "yellow"}
 MAX_OUTAGES: Final = 10

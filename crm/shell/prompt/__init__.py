@@ -1,1 +1,1 @@
-"""Interactive shell: the prompt, its completion, and scripts of commands."""
+"""Interactive shell: the prompt, its completion, and scripts of commands. Read `interactive` first."""

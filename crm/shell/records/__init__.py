@@ -1,1 +1,1 @@
-"""Records on this node: policy engine inputs, events, and earlier configurations."""
+"""Records on this node: policy engine inputs, events, and earlier configurations. Read `versions` first."""

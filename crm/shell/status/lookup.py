@@ -5,7 +5,8 @@ from __future__ import annotations
 from crm.admin.verbs import resources as resources_now
 from crm.health.row import Health
 from crm.health.status.model import ResourceStatus, State
-from crm.health.status.services import everything, first_down, health, leaves, wholes
+from crm.health.status.services import everything, first_down, health, wholes
+from crm.health.status.services import leaves as leaves
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 

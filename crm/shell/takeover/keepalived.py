@@ -1,4 +1,6 @@
-"""The steps that change one node from keepalived to Vigil, and back. `crm.workflows.migration.keepalived` has their parts.
+"""The steps that change one node from keepalived to Vigil, and back.
+
+`crm.workflows.migration.keepalived` has their parts.
 
 Each step looks at the machine first, so a command can be repeated. At least one of the two systems starts at boot at
 any moment. If both run, keepalived decides and Vigil only observes. keepalived ends only if the two agree

@@ -79,8 +79,8 @@ def check_ports(shell: Shell, folder: Path, node: str) -> None:
 
 
 def without_sbd(folder: Path) -> bool:
-    """Restart Pacemaker on this node without SBD, if the watchdogs alone protect the nodes (`watchdog.is_alone`). Return
-    whether that was needed.
+    """Restart Pacemaker on this node without SBD, if the watchdogs alone protect the nodes (`watchdog.is_alone`).
+    Return whether that was needed.
 
     Raise ShellError while another node still runs SBD, which would reset that node when this one leaves.
     """

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import sys
 
-from crm.admin.verbs.target import attribute_node, cib_file, local_node, query
+from crm.admin.verbs.target import attribute_node as attribute_node
+from crm.admin.verbs.target import cib_file as cib_file
+from crm.admin.verbs.target import local_node as local_node
 from crm.admin.verbs.target import open_target as connect
+from crm.admin.verbs.target import query as query
 from crm.shell.tools import exits
 from crm.shell.tools.command import Failure, usage
 

@@ -1,7 +1,7 @@
 """`crm_resource`: shows resources, sets their values, moves them, clears their failures.
 
-This module handles only the options. Each group of commands is a module of `crm.shell.tools.resources`, which is loaded on
-demand.
+This module handles only the options. Each group of commands is a module of `crm.shell.tools.resources`, which is loaded
+on demand.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ COMMANDS: Final = {
     "locate": ("listing", "locate"),
     "constraints": ("listing", "show_relations"),
     "stack": ("listing", "show_relations"),
-    "digests": ("hashes", "show"),
+    "digests": ("digests", "show"),
     "get-property": ("values", "show_property"),
     "set-property": ("values", "change_property"),
     "why": ("listing", "why"),
@@ -123,12 +123,12 @@ COMMANDS: Final = {
     "move": ("moves", "move"),
     "ban": ("moves", "ban"),
     "clear": ("moves", "clear"),
-    "cleanup": ("work", "clear_history"),
-    "refresh": ("work", "clear_history"),
-    "wait": ("work", "wait"),
-    "restart": ("work", "restart"),
-    "delete": ("work", "delete"),
-    "fail": ("work", "fail"),
+    "cleanup": ("live_commands", "clear_history"),
+    "refresh": ("live_commands", "clear_history"),
+    "wait": ("live_commands", "wait"),
+    "restart": ("live_commands", "restart"),
+    "delete": ("live_commands", "delete"),
+    "fail": ("live_commands", "fail"),
     "validate": ("by_hand", "run"),
     "force-check": ("by_hand", "run"),
     "force-start": ("by_hand", "run"),

@@ -1,9 +1,9 @@
 """Remote machines: they run resources, but are not members. One member holds the connection to each.
 
-Theory of operation. `crm.daemon.remote.machine.Machine` runs on a machine like the others (`Box`), in a process of its own. A
-simulated wire replaces gRPC between this machine and a member. Messages arrive complete and in order. They arrive late
-if the network was cut, and never if it stays cut. If one end is killed, the other notices. An end without power is only
-silent.
+Theory of operation. `crm.daemon.remote.machine.Machine` runs on a machine like the others (`Box`), in a process of its
+own. A simulated wire replaces gRPC between this machine and a member. Messages arrive complete and in order. They
+arrive late if the network was cut, and never if it stays cut. If one end is killed, the other notices. An end without
+power is only silent.
 
 A guest is a machine inside a resource. It has power while the resource runs somewhere. The container of a bundle is the
 same, with `vigil-remote` as its first process, so the container ends with it.

@@ -1,5 +1,7 @@
 """Prove the failover of a service by doing it. Shell and console only show the plan, ask, and print the result.
 
+Read `plan` first.
+
 | module | content |
 |---|---|
 | `drilled_service` | the service, where it serves, and why a node cannot take it |

@@ -1,4 +1,4 @@
-"""Sets up fencing, for `crm fencing setup` and the console.
+"""Sets up fencing, for `crm fencing setup` and the console. Read `planning` first.
 
 `survey` asks the machines and says which `ways` can work. `planning` checks a `Request`, and changes nothing. `work`
 carries the plan out: it prepares the machines, tests them, and commits last. So the cluster never relies on something

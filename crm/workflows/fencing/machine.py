@@ -1,4 +1,5 @@
-"""Inspects and prepares one machine: `python -m crm.workflows.fencing.machine STEP`, with JSON on standard input and output.
+"""Inspects and prepares one machine: `python -m crm.workflows.fencing.machine STEP`, with JSON on standard input and
+output.
 
 The daemon runs this as a process, because a disk may hang. Each step can be repeated. No step overwrites data.
 """

@@ -1,16 +1,16 @@
-"""`crm protect` and `crm unprotect`, for shell and console.
+"""`crm protect` and `crm unprotect`, for shell and console. Read `adopt` first.
 
 Theory of operation. A protected service is an ordinary group: its address, its units, its checks. Nothing else is
 stored. Each call reads the configuration, asks the nodes, and does what is missing. So it can be repeated after an
 interruption, and after edits by hand.
 
-    wish       what the user asks for
+    request    what the user asks for
     service    finds its resources in the configuration
     nodes      asks the nodes
-    obstacles  judges their answers
+    problems   judges their answers
     resources  writes the resources
-    taking     plans `crm protect`; `final_check` ends it
-    giving     plans `crm unprotect`
+    adopt      plans `crm protect`; `final_check` ends it
+    release    plans `crm unprotect`
     needs      ties it to a database or another service
     folders    lets files follow a service
     guests     does the same for virtual machines and containers

@@ -1,8 +1,8 @@
 """Finds what an application has beside the units that a user names, and proposes the command that protects all of it.
 
-Theory of operation. Each node tells what it finds (`agents.services.units.discovery`). The node that runs the application
-decides, and the others show which of its files they lack. A proposal only adds to a wish. Without the user's consent,
-the wish is carried out as it was typed.
+Theory of operation. Each node tells what it finds (`agents.services.units.discovery`). The node that runs the
+application decides, and the others show which of its files they lack. A proposal only adds to a wish. Without the
+user's consent, the wish is carried out as it was typed.
 
 Folders go onto the service's volume if it has one, or if they have a store. The plan of `--data` decides whether the
 nodes can have a volume. If they cannot, the mirror is proposed, with the reason.

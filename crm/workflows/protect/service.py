@@ -25,7 +25,10 @@ DATA_STOP: Final = "{}-data-stop"
 
 
 class Phase(StrEnum):
-    """How far a move of a service's data has come (`crm.workflows.protect.data.resources`). The values end the id of its pin."""
+    """How far a move of a service's data has come (`crm.workflows.protect.data.resources`).
+
+    The values end the id of its pin.
+    """
 
     FILLING = "-data-source"
     ADDING = "-data-adding"

@@ -1,8 +1,8 @@
 """The table of node steps: what a client can have a member look at, or change, on its machine.
 
-Theory of operation. A step is one run of a program (`agents.checks.step_program`). `crm.daemon.methods.steps` runs any row,
-and registers its API method. A step with an event changes the machine. It survives its client, and waits for the other
-changes of its program. The shell reads here which methods a preview may call, and which ones may take long.
+Theory of operation. A step is one run of a program (`agents.checks.step_program`). `crm.daemon.methods.steps` runs any
+row, and registers its API method. A step with an event changes the machine. It survives its client, and waits for the
+other changes of its program. The shell reads here which methods a preview may call, and which ones may take long.
 
 Members of earlier releases know the names of methods, questions and steps. None of them may change.
 """

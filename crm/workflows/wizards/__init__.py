@@ -1,1 +1,4 @@
-"""Wizards set up a whole service from a few values. The shell and the console use the same ones."""
+"""Wizards set up a whole service from a few values. The shell and the console use the same ones.
+
+Read `recipes` first.
+"""

@@ -84,7 +84,7 @@ def test_a_newer_spare_in_standby_is_awaited_although_a_log_is_open() -> None:
 def test_a_keeper_that_hangs_at_its_promotion_is_replaced() -> None:
     with site(2) as shop:
         shop.until("n1", "crm configure show | grep standbys=n2")
-        shop.sh("n2", "kill -STOP $(pgrep -f 'agents[.]folders[.]keeper')")
+        shop.sh("n2", "kill -STOP $(pgrep -f 'storage[.]mirror[.]keeper')")
         shop.ask("crash", node="n1")
         shop.wait(lambda: shop.places("shop"), "shop does not run", 200)
         assert "fail-count" not in shop.sh("n2", "cibadmin -Q")

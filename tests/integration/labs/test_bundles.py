@@ -19,7 +19,7 @@ from crm.shell.lab import cluster
 
 pytestmark = pytest.mark.needs("root", "namespaces")
 MakeLab = Callable[..., LabCluster]
-ENGINE = Path(__file__).parent / "container_engine.py"
+ENGINE = Path(__file__).parents[1] / "support/container_engine.py"
 CONFIGURATION = """
 property stonith-enabled=true stonith-action=reboot
 primitive power stonith:fence_vigil_lab params ip={power} ipport={port} pcmk_host_list="n1 n2" op monitor interval=60s

@@ -19,7 +19,7 @@ from conftest import LabCluster, make_labs, web_service
 from crm.shell.lab import cluster
 from crm.shell.lab.layout import TieBreaker
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "unit" / "metrics"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "unit/crm/health/metrics"))
 from exposition_check import Samples, read, value
 
 pytestmark = pytest.mark.needs("namespaces")

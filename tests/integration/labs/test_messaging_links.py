@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "nft")]
-DRIVER = Path(__file__).with_name("messaging_network.py")
+DRIVER = Path(__file__).parents[1] / "support/messaging_network.py"
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ from agents.sdk import Misconfigured
 
 pytestmark = pytest.mark.needs("namespaces", "nft")
 
-NETWORK = Path(__file__).with_name("balanced_network.py")
+NETWORK = Path(__file__).parents[1] / "support/balanced_network.py"
 ONE, TWO, SORRY = Real("10.9.0.11", 80), Real("10.9.0.12", 80, 3), Real("10.9.0.9", 81)
 WEB = Service("web", "10.9.0.100", 80, (ONE, TWO), scheduler="wrr", sorry=SORRY)
 LIMIT_S = 30.0

@@ -1,4 +1,4 @@
-"""Implement the configure language: text for people, and the CIB elements that it stands for.
+"""Implement the configure language: text for people, and the CIB elements that it stands for. Read `statements` first.
 
 Theory of operation. A configuration text is a list of statements with one object each: `primitive web
 ocf:vigil:WebServer params port=80`.
@@ -10,6 +10,6 @@ parts of the CIB that were edited.
 `resources`, `constraints`, `options`), because they must agree: parsing the output of `show` gives the same
 configuration. Elements that the language cannot express are printed as `xml <...>` and never dropped.
 
-This package reads no files, asks no daemon, and does not judge a configuration as a whole (`crm.cib.validation.verify` does). The
-parsers only refuse text that is not in the language.
+This package reads no files, asks no daemon, and does not judge a configuration as a whole (`crm.cib.validation.verify`
+does). The parsers only refuse text that is not in the language.
 """

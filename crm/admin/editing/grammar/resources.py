@@ -157,7 +157,8 @@ def read_clone(cursor: Cursor) -> tuple[etree._Element, tuple[str, ...]]:
 def read_ms(cursor: Cursor) -> tuple[etree._Element, tuple[str, ...]]:
     """Read `ms`, the old keyword for a promotable clone.
 
-    Return a `master` element and the ids of its members. `crm.admin.editing.configuration` converts the element if needed.
+    Return a `master` element and the ids of its members. `crm.admin.editing.configuration` converts the element if
+    needed.
     """
     return _read_clone(cursor, "master")
 

@@ -1,0 +1,1 @@
+"""Moves and bans resources, and describes the constraints that place them. Read `moves` first."""

@@ -1,0 +1,1 @@
+"""Says which protection a cluster loses by an edit of its configuration. Read `losses` first."""

@@ -1,0 +1,1 @@
+"""Checks and tests the fencing of a cluster, and shows its history. Read `fencing` first."""

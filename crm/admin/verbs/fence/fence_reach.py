@@ -1,8 +1,8 @@
 """Find the nodes that the cluster could not fence. If such a node dies, its services start nowhere else.
 
 Theory of operation. The status, the forecasts and the questions before a command all ask this module, so they agree. It
-gives `crm.core.fencing.fence_methods` the configuration, the failures in the CIB, and a `Survey` if there is one. It asks no
-device itself: `crm.admin.verbs.fence.fence_survey` does.
+gives `crm.core.fencing.fence_methods` the configuration, the failures in the CIB, and a `Survey` if there is one. It
+asks no device itself: `crm.admin.verbs.fence.fence_survey` does.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Check fencing, test it, and show its history.
 
 Theory of operation. `check` reads the configuration like the daemon does, and asks the agents of this machine what they
-support. If a cluster runs, it also has the devices tested (`crm.admin.verbs.fence.fence_survey`). `crm.core.fencing.review` judges
-the result. `rehearse` really fences a node, and reports each following step with its time.
+support. If a cluster runs, it also has the devices tested (`crm.admin.verbs.fence.fence_survey`).
+`crm.core.fencing.review` judges the result. `rehearse` really fences a node, and reports each following step with its
+time.
 """
 
 from __future__ import annotations

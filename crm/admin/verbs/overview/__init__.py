@@ -1,5 +1,7 @@
 """Show the state of the whole cluster as text, XML or HTML, in the formats of `crm_mon` that many programs parse.
 
+Read `text` first.
+
 `text.report` and `xmlform.document` format a state that has been read already. `lines` and `xml_document` read it from
 a target.
 """

@@ -57,7 +57,7 @@ class Standby:
 def read(state: ClusterState, about: Mapping[str, Any] | None = None) -> list[Standby]:
     """Return the standbys of all promotable clones whose agents are known or record the delay.
 
-    `about`: the answer of the API's `crm.health.status`, if a cluster runs.
+    `about`: the answer of the API's `status`, if a cluster runs.
     """
     records = (about or {}).get("measurements", {})
     found = []

@@ -1,5 +1,7 @@
 """The status section of the CIB, and its updates. Each update is small, and every member applies it in the same way.
 
+Read `updates` first.
+
 Theory of operation. The status section is the cluster's common record: the nodes that are members (`node_state`), the
 operations and their results (`lrm`), and the nodes' transient attributes. Only the updates of this package change it.
 They arrive in the total order of the view, and every member applies the same ones to the same document. So `apply` is

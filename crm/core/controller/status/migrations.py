@@ -1,7 +1,7 @@
 """Follows live migrations in the status section.
 
-A live migration occupies its target until the target reports (`crm.cib.records.live_migrations`). The marks for that are kept
-while updates are applied, so the senders of updates need not do it.
+A live migration occupies its target until the target reports (`crm.cib.records.live_migrations`). The marks for that
+are kept while updates are applied, so the senders of updates need not do it.
 """
 
 from __future__ import annotations

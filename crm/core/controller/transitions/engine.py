@@ -4,12 +4,12 @@ Theory of operation. A synapse may fire when all of its inputs are confirmed. A 
 fires. Any other action is returned as a `Run`, and is in flight until its result, its deadline or the loss of its node.
 Ready synapses fire by priority; among equal ones fencing comes first, then probes, because their results may change the
 plan, then the order of the graph. `batch-limit` limits the actions in flight, and each node has limits of its own
-(`crm.core.controller.transitions.limits`). Operations that failed at their last attempt come last. Otherwise they could fill these
-limits and abort every transition before another action has had its turn.
+(`crm.core.controller.transitions.limits`). Operations that failed at their last attempt come last. Otherwise they could
+fill these limits and abort every transition before another action has had its turn.
 
 Some actions wait. If the crm of a node is expected to return soon (`absent`), its operations and its fencing wait
-(`crm.core.controller.transitions.held_actions`), and the transition does not end before that. If a live migration to a node is in
-progress (`staying`), the node may not leave yet. The end of the migration leads to a new decision.
+(`crm.core.controller.transitions.held_actions`), and the transition does not end before that. If a live migration to a
+node is in progress (`staying`), the node may not leave yet. The end of the migration leads to a new decision.
 
 An abort prevents all synapses with a lower priority. It also prevents those that wait for a crm or a live migration,
 whatever their priority is. Actions in flight continue, because the next decision needs their results. When a remote

@@ -1,7 +1,7 @@
 """Lets the DC go on beside slow operations, such as the boot or the live migration of a virtual machine.
 
-Theory of operation. A transition that only waits for slow operations hands them to the next one as its `RunningActions`,
-with the steps that must follow them in any case. So a live migration ends as it was planned.
+Theory of operation. A transition that only waits for slow operations hands them to the next one as its
+`RunningActions`, with the steps that must follow them in any case. So a live migration ends as it was planned.
 
 A decision in the meantime does not know their results. The DC uses only its `independent` part, and decides again when
 one of them has ended. The rest waits as it would in Pacemaker. But a fencing waits for no operation on its target.

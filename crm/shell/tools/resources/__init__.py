@@ -1,4 +1,4 @@
-"""The commands of `crm_resource`.
+"""The commands of `crm_resource`. Read `values` first.
 
 Each module reads options, calls `crm.admin.verbs`, and prints the result in Pacemaker's format.
 """

@@ -1,4 +1,4 @@
-"""Checks what Vigil says against what the simulated machines then do.
+"""Checks what Vigil says against what the simulated machines then do. Read `sequence` first.
 
 Theory of operation. The checks begin when a run has settled and passed its audit, and they have their own dice. So they
 do not change its earlier course. They ask the functions that the shell and the console use. The truth is what runs on

@@ -1,4 +1,4 @@
-"""The change-over from keepalived, node by node (docs/guide/keepalived.md).
+"""The change-over from keepalived, node by node (docs/guide/keepalived.md). Read `speakers` first.
 
     agreement   compares Vigil's verdict with the running keepalived
     dump        what that says about itself
@@ -6,5 +6,6 @@
     process     keepalived on this machine
     speakers    VRRP in the cluster's configuration
 
-`crm.shell.takeover.keepalived` puts the steps in order, and starts and stops Vigil. `agents.network.vrrp` has the protocol.
+`crm.shell.takeover.keepalived` puts the steps in order, and starts and stops Vigil. `agents.network.vrrp` has the
+protocol.
 """

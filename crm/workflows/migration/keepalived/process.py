@@ -139,7 +139,8 @@ def adopt_interfaces(macs: Mapping[tuple[str, str], Collection[Address]]) -> Non
 
 
 def _separate(virtual: str, parent: str, *, has_ipv4: bool) -> None:
-    """Let neighbours learn only the right hardware address for each IPv4 address, as agents/common/shell/virtual_mac.sh does.
+    """Let neighbours learn only the right hardware address for each IPv4 address, as agents/common/shell/virtual_mac.sh
+    does.
 
     The interface that keepalived 2.2.7 makes for IPv6 answers ARP for the node's own address, too. A neighbour that has
     taken this answer would lose the node when the interface goes down, and the cluster would split.

@@ -1,14 +1,14 @@
-"""`crm protect --data`: moves the folders of a service onto DRBD, and back.
+"""`crm protect --data`: moves the folders of a service onto DRBD, and back. Read `adopt` first.
 
-wish       what the user asks for
-resources  finds and writes the resources. They also record how far a move has come
-choices    judges the nodes' answers, and chooses source, room and link
-nodes      lets the nodes run the steps of `agents.storage.drbd`
-moving     what both directions share: the stop of the service for the last changes
-subject    a service with its volume, and the proof
-taking     plans `crm protect`
-adding     plans it for further folders
-giving     plans `crm unprotect`
-upkeep     plans `crm data grow`, `compare`, `repair` and `keep`
-replacing  plans `crm data replace`
+request         what the user asks for
+resources       finds and writes the resources. They also record how far a move has come
+choices         judges the nodes' answers, and chooses source, room and link
+nodes           lets the nodes run the steps of `agents.storage.drbd`
+moving          what both directions share: the stop of the service for the last changes
+service_volume  a service with its volume, and the proof
+adopt           plans `crm protect`
+adding          plans it for further folders
+release         plans `crm unprotect`
+maintenance     plans `crm data grow`, `compare`, `repair` and `keep`
+replacing       plans `crm data replace`
 """

@@ -83,7 +83,8 @@ def write(configuration: Configuration, mirror: Mirror, nodes: Sequence[str]) ->
         parameters["port"] = _port(root)  # Another command may have taken the proposed one.
         lines = [
             f"primitive {mirror.id} ocf:vigil:Folders {_OPERATIONS}",
-            f"clone {mirror.clone} {mirror.id} meta promotable=true {generated_settings.words(root, generated_settings.RETRY)}",
+            f"clone {mirror.clone} {mirror.id} meta promotable=true "
+            f"{generated_settings.words(root, generated_settings.RETRY)}",
         ]
         if not Reader(root).option("symmetric-cluster").is_true:
             lines.append(f"location {free_id(root, f'{mirror.clone}-allowed')} {mirror.clone} rule 0: defined #uname")

@@ -17,13 +17,14 @@ pytestmark = pytest.mark.needs("root")
 
 PRELUDE = """
 import asyncio, os, subprocess, sys
-from agents import favour, weight
+from agents.common.process import cpu_weight
+from agents.runner import priority
 from agents.runner.process import Child
 from agents.keeper.account import Account, urgent
 from agents.types import AgentId, Operation
 from weights import weight_of
 
-favours, account = favour.Favours(), Account("nobody")
+favours, account = priority.Priorities(), Account("nobody")
 WAIT = ("cat", f"/proc/{os.getpid()}/fd/{os.pipe()[0]}")  # It ends with this process.
 
 def show(*pids):
@@ -59,25 +60,25 @@ def shown(*lines: str, before: tuple[str, ...] = ()) -> list[tuple[int, int, boo
 def test_only_known_agents_get_the_weight_of_their_daemon() -> None:
     known = ("ocf:vigil:IPaddr", "ocf:vigil:PostgreSQL", "stonith:fence_ipmilan", "systemd:shop")
     others = ("ocf:heartbeat:apache", "ocf:own:IPaddr", "ocf:vigil:Process", "lsb:shop")
-    found = shown("weight.raise_daemon(); show()", f"show(*(agent(name).pid for name in {others + known}))")
+    found = shown("cpu_weight.raise_daemon(); show()", f"show(*(agent(name).pid for name in {others + known}))")
     assert found == [RAISED, *[NORMAL] * len(others), *[RAISED] * len(known)]
 
 
 def test_only_a_few_agents_are_raised_and_monitors_take_no_place_of_a_start() -> None:
     many = f"show(*(agent('systemd:shop', 1000).pid for _ in range({AT_ONCE + 1})))"
-    found = shown("weight.raise_daemon()", many, "show(agent('systemd:shop').pid)")
+    found = shown("cpu_weight.raise_daemon()", many, "show(agent('systemd:shop').pid)")
     assert found == [*[RAISED] * AT_ONCE, NORMAL, RAISED]
 
 
 @pytest.mark.parametrize("name", ["ocf:vigil:IPaddr", "stonith:fence_ipmilan"])
 def test_an_agent_that_goes_on_loses_the_weight(name: str) -> None:
-    start = f"favour.LIMIT_S = 0; weight.raise_daemon(); pid = agent({name!r}).pid; show(pid)"
+    start = f"priority.LIMIT_S = 0; cpu_weight.raise_daemon(); pid = agent({name!r}).pid; show(pid)"
     assert shown(start, "for _ in range(3): await asyncio.sleep(0)", "show(pid)") == [RAISED, NORMAL]
 
 
 def test_what_a_fence_agent_leaves_behind_has_the_normal_weight() -> None:
     start = """child = agent('stonith:fence_own', command=('sh', '-c', '"$@" & echo $!', 'sh', *WAIT))"""
-    assert shown("weight.raise_daemon()", start, "show(int((await child.wait(0)).stdout))") == [NORMAL]
+    assert shown("cpu_weight.raise_daemon()", start, "show(int((await child.wait(0)).stdout))") == [NORMAL]
 
 
 def test_a_keeper_is_raised_during_a_request_and_its_server_is_not() -> None:
@@ -91,7 +92,9 @@ def test_a_copy_never_shares_the_weight_of_its_keeper() -> None:
 
 
 def test_a_daemon_does_not_raise_the_shell_that_has_started_it() -> None:
-    assert shown("weight.raise_daemon(); show(os.getppid())", before=("sh", "-c", '"$@"; exit $?', "sh")) == [NORMAL]
+    assert shown("cpu_weight.raise_daemon(); show(os.getppid())", before=("sh", "-c", '"$@"; exit $?', "sh")) == [
+        NORMAL
+    ]
 
 
 @pytest.mark.parametrize(
@@ -101,5 +104,5 @@ def test_a_daemon_does_not_raise_the_shell_that_has_started_it() -> None:
 def test_nothing_is_raised_against_the_administrator_or_without_the_privilege(
     before: tuple[str, ...], nice: int
 ) -> None:
-    lines = ("assert not weight.raise_daemon()", "show(agent('systemd:shop').pid)", "with urgent(): show()")
+    lines = ("assert not cpu_weight.raise_daemon()", "show(agent('systemd:shop').pid)", "with urgent(): show()")
     assert shown(*lines, before=before) == [NORMAL._replace(nice=nice)] * 2

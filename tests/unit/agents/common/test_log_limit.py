@@ -58,7 +58,7 @@ def test_a_flood_stays_limited_among_many_other_lines():
 
 def test_the_log_of_a_daemon_limits_the_lines_of_libraries_too():
     program = (
-        "import logging; from messaging import logs; logs.start('crm', None, 'info')\n"
+        "import logging; from agents.common.process import logs; logs.start('crm', None, 'info')\n"
         "for _ in range(500): logging.getLogger('asyncio').error('socket.accept() out of system resource')"
     )
     ran = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=PROJECT)

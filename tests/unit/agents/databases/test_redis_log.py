@@ -52,6 +52,6 @@ def test_only_the_newest_part_of_a_stopped_server_is_repaired(tmp_path, monkeypa
 
 
 def test_an_agent_can_load_the_repair_without_site_packages():
-    root = Path(redis.__file__).parents[2]
+    root = Path(redis.__file__).parents[3]
     code = f"import sys; sys.path.insert(0, {os.fspath(root)!r}); import agents.databases.setup.redis"
     assert subprocess.run([sys.executable, "-I", "-S", "-c", code], check=False).returncode == 0

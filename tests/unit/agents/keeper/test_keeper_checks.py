@@ -78,7 +78,7 @@ def test_decisions_do_not_hide_the_last_error_of_a_server(tmp_path):
 
 def test_no_keeper_has_a_time_besides_its_clock():
     top = Path(agents.__file__).parent
-    keepers = [*top.glob("*/keeper.py"), top / "replicated/keeping.py", top / "replicated/loop.py"]
+    keepers = [*top.glob("*/*/keeper.py"), top / "keeper/database_keeper.py", top / "keeper/loop.py"]
     assert len(keepers) >= 5
     for path in keepers:
         nodes = list(ast.walk(ast.parse(path.read_text())))

@@ -26,7 +26,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     path = tmp_path_factory.mktemp("bin") / "python"
     path.write_text(f"#!/bin/sh\nexit {BY_PYTHON}\n")
     path.chmod(0o755)
-    subprocess.run(["cc", "-o", path.with_name("vigil-ask"), AGENTS_DIR / "ask.c"], check=True)
+    subprocess.run(["cc", "-o", path.with_name("vigil-ask"), AGENTS_DIR / "common/ipc/ask.c"], check=True)
     return path
 
 

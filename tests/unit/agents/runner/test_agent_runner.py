@@ -457,12 +457,12 @@ import asyncio, sys
 from pathlib import Path
 from typing import Any
 sys.path.insert(0, {root!r})
-from agents.runner.running import Ledger
+from agents.runner.running import RunningAgents
 from agents.runner.paths import AgentPaths
 from agents.runner.core import Runner
 from agents.types import AgentId, Operation
 paths = AgentPaths(ocf_search=(Path({folder!r}) / "ocf",), rsctmp=Path({folder!r}) / "rsctmp")
-runner = Runner(paths, Ledger(Path({folder!r}) / "operations"))
+runner = Runner(paths, RunningAgents(Path({folder!r}) / "operations"))
 asyncio.run(runner.run(Operation(AgentId.parse("ocf:test:it"), "start", "web")))
 """
 

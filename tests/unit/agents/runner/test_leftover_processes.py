@@ -1,4 +1,7 @@
-"""A stop ends what a crashed service has left, and nothing else (`agents.runner.leftover_processes`). The processes are real."""
+"""A stop ends what a crashed service has left, and nothing else (`agents.runner.leftover_processes`).
+
+The processes are real.
+"""
 
 from __future__ import annotations
 

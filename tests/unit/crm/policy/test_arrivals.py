@@ -1,4 +1,6 @@
-"""A resource that may have arrived by a live migration, as the policy engine sees it (`crm.cib.records.live_migrations`)."""
+"""A resource that may have arrived by a live migration, as the policy engine sees it
+(`crm.cib.records.live_migrations`).
+"""
 
 from __future__ import annotations
 

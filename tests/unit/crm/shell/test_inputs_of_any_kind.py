@@ -9,10 +9,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.unit.tools.tools_cib import CIB
 
 from crm.shell.commandline.tree import run
 from crm.shell.tools import crm_attribute, crm_diff, crm_simulate, crm_verify
+from tests.unit.crm.shell.tools.tools_cib import CIB
 
 
 @pytest.fixture(autouse=True)

@@ -21,6 +21,7 @@ TABLES = (
 )
 NOT_READERS = (
     "crm/cib/options.py",
+    "crm/workflows/migration/",
     "crm/cib/upgrades.py",
     "crm/cib/validation/checks.py",
     "crm/shell/",

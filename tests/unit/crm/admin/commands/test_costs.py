@@ -22,17 +22,19 @@ def test_nobody_asks_a_program(client: Client) -> None:
     assert not client.kinds(Stance.ASKS)
 
 
-@pytest.mark.parametrize("client", ["shell", "tools", "console", "gateway"])
+@pytest.mark.parametrize("client", ["shell", "console", "daemon/gateway"])
 def test_no_client_assembles_costs(client: str) -> None:
-    imports = re.compile(r"from crm\.(?:verbs|editing)\S* import (?:\([^)]*|.*)")
+    imports = re.compile(r"from crm\.(?:admin\.(?:verbs|editing)|forecast\.review)\S* import (?:\([^)]*|.*)")
     found = [each for path in (ROOT / "crm" / client).rglob("*.py") for each in imports.findall(path.read_text())]
     assert found
-    assert [each for each in found if re.search(r"\b(losses|data_loss|safeguards|leaving)\b", each)] == []
-    assert [each for each in found if re.search(r"\b(checks|data_risks|traps|emptied|new_duels)\b", each)] == []
+    assert [each for each in found if re.search(r"\b(losses|data_loss|safeguards|node_removal)\b", each)] == []
+    assert [
+        each for each in found if re.search(r"\b(checks|data_risks|pitfalls|empty_configuration|new_duels)\b", each)
+    ] == []
 
 
 def test_one_function_makes_the_conditional_commit() -> None:
-    clients = [ROOT / "crm" / each for each in ("shell", "tools", "console", "verbs", "commands", "wizards", "editing")]
+    clients = [ROOT / "crm" / each for each in ("shell", "console", "admin", "forecast", "workflows/wizards")]
     files = [path for folder in clients for path in folder.rglob("*.py")]
     assert [
         path.name for path in files if re.search(r'\bif_(configuration|version)(=|":)(?!None)', path.read_text())

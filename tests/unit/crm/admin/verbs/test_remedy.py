@@ -76,6 +76,6 @@ def test_status_and_why_write_no_command_as_text() -> None:
     # These take `show`, which changes nothing and has no class.
     beginnings -= {"resource param", "resource meta", "resource utilization"}
     command = re.compile(rf":  \S|:  $|\bcrm ({'|'.join(beginnings)})\b")
-    files = [*ROOT.glob("crm/health/status/*.py"), *ROOT.glob("crm/forecast/why/*.py")]
+    files = [ROOT / "crm/health/remedy.py", *ROOT.glob("crm/health/status/*.py"), *ROOT.glob("crm/forecast/why/*.py")]
     found = {(path.name, text) for path in files for text in texts(path) if command.search(text)}
     assert found == {("remedy.py", Layout.APART), ("steps.py", r",? then: crm resource cleanup \S+$")}

@@ -13,8 +13,8 @@ from crm.shell.lab.layout import LabError
 
 KILLED = """
 import os
-from crm.shell.lab import busy
-with busy.loops(1, limit_s=120):
+from crm.shell.lab import cpu_load
+with cpu_load.loops(1, limit_s=120):
     os.kill(os.getpid(), 9)
 """
 

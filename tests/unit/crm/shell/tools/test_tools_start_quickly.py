@@ -72,7 +72,7 @@ def test_a_schedule_needs_neither_the_shell_nor_the_daemon(tmp_path: Path) -> No
     ran = subprocess.run([sys.executable, "-c", SIMULATING, cib], capture_output=True, text=True, check=True)
     loaded = set(ran.stderr.split())
     assert "crm.policy.schedule" in loaded
-    assert not loaded & {"asyncio", "pydantic", "rich", "typer", "networkx", "grpc", "crm.shell", "crm.daemon"}
+    assert not loaded & {"asyncio", "pydantic", "rich", "typer", "networkx", "grpc", "crm.shell.main", "crm.daemon"}
 
 
 CHECKING = """

@@ -101,7 +101,7 @@ def outcomes(result):
 
 @pytest.mark.parametrize("name", ["shop", "vip", "web.service"])
 def test_a_part_or_a_unit_names_its_service(name):
-    assert plan.Subject.of(state_of(Cluster()), name).name == "shop"
+    assert plan.DrilledService.of(state_of(Cluster()), name).name == "shop"
 
 
 def test_each_spare_serves_and_the_configuration_is_as_before():

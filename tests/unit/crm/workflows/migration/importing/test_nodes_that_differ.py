@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
-from tests.unit.importing.test_less_common_settings import imported
+from test_less_common_settings import imported
 
 from crm.admin.editing.grammar.statements import parse
 from crm.workflows.migration.importing import write

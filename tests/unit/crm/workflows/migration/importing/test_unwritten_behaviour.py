@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.unit.editing.test_data_risks import codes
-from tests.unit.importing.test_less_common_settings import imported
+from test_less_common_settings import imported
 
 from crm.workflows.migration.importing import write
 from crm.workflows.migration.importing.verified import verified
+from tests.unit.crm.admin.editing.test_data_risks import codes
 
 
 def instance(name: str, number: int, address: str, more: str = "", nic: str = "eth0") -> str:
