@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from agents.checks.check import Check
+from agents.common.linux import durable
 
 FOLDER: Final = "checks"
 """It is in the daemon's state folder."""
@@ -50,14 +50,9 @@ class Notes:
         """Return whether the value is safe. An idle node writes nothing, because its values stay the same."""
         values = {**self._values, name: json.loads(json.dumps(value))}
         if self._file and values != self._values:
-            new = self._file.with_name(f"{self._file.name}+")
             try:
                 self._file.parent.mkdir(0o700, exist_ok=True)
-                with new.open("w", encoding="utf-8") as file:
-                    json.dump(values, file)
-                    file.flush()
-                    os.fsync(file)
-                new.replace(self._file)
+                durable.write_atomically(self._file, json.dumps(values).encode(), temporary=f"{self._file.name}+")
             except OSError:
                 return False
         self._values = values

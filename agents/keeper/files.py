@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import durable
 from agents.keeper import facts
 from agents.keeper.facts import Notes
 from agents.sdk import NotInstalled
@@ -66,16 +66,6 @@ def log(path: Path, text: str) -> None:
 def write(path: Path, text: str) -> None:
     """Replace a file. A power cut leaves the old or the new one, and the new one after this has returned."""
     path = path.resolve()
-    # pg_basebackup and pg_rewind skip files with this prefix.
-    new = path.with_name(f"pgsql_tmp.{path.name}")
-    new.touch(path.stat().st_mode & 0o777 if path.exists() else path.parent.stat().st_mode & 0o640)
-    with new.open("w", encoding="utf-8", errors="surrogateescape") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file)
-    new.replace(path)
-    folder = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
+    mode = path.stat().st_mode & 0o777 if path.exists() else path.parent.stat().st_mode & 0o640
+    temporary = f"pgsql_tmp.{path.name}"  # pg_basebackup and pg_rewind skip files with this prefix.
+    durable.write_atomically(path, text.encode("utf-8", "surrogateescape"), mode=mode, temporary=temporary)

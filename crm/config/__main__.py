@@ -13,11 +13,11 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from agents.common.linux import durable
 from agents.common.process.output import accept_every_character
 from crm.config import Config, ConfigError, load, loads
 from crm.config.adopt import adopt
@@ -106,11 +106,7 @@ def _shared(config: Config) -> dict[str, object]:
 
 def _write(file: Path, output: Path, text: str) -> None:
     """Write a file with the permissions of another one, and return when it is on the disk."""
-    with output.open("w", encoding="utf-8") as fresh:
-        os.fchmod(fresh.fileno(), file.stat().st_mode & 0o777)
-        fresh.write(text)
-        fresh.flush()
-        os.fsync(fresh.fileno())
+    durable.write_in_place(output, text.encode("utf-8"), mode=file.stat().st_mode & 0o777)
 
 
 if __name__ == "__main__":

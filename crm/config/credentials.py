@@ -20,6 +20,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import durable
 from crm.config.certificates import END, Authorities, Credentials, Role
 from messaging.errors import SetupError
 from messaging.wire import keyring
@@ -52,11 +53,7 @@ def write(path: Path, credentials: Credentials) -> None:
     Raise CredentialsError if the file exists: it may be somebody's only key.
     """
     try:
-        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        with os.fdopen(descriptor, "w", encoding="ascii") as file:
-            file.write(credentials.text())
-            file.flush()
-            os.fsync(descriptor)
+        durable.write_in_place(path, credentials.text().encode("ascii"), os.O_EXCL)
     except FileExistsError:
         raise CredentialsError(f"{path} exists already; remove it, or name another file with --output") from None
     except OSError as error:

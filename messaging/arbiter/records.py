@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from messaging.arbiter.core import Kept, Record
 
 

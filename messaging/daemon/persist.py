@@ -24,7 +24,7 @@ import time
 from pathlib import Path
 from typing import Any, Protocol
 
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from messaging.config import MessagingConfig, electors
 from messaging.effects import Durable
 from messaging.errors import SetupError

@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from messaging.errors import SetupError
 
 KEY_BYTES = 32

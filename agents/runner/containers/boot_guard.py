@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.code_root import CODE_ROOT
-from agents.common.linux import atomic_text
+from agents.common.linux import durable
 from agents.runner.containers.container_names import Named
 
 UNITS: Final = Path("/etc/systemd/system")
@@ -45,10 +45,10 @@ def guard(unit: str, named: Sequence[Named], root: str) -> None:
     paths = {"root": root, "python": sys.executable, "code": str(CODE_ROOT)}
     escaped = {name: path.replace("%", "%%") for name, path in paths.items()}
     (link := _link(file)).parent.mkdir(exist_ok=True)
-    atomic_text.write(file, _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, **escaped))
+    durable.write(file, _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, **escaped))
     with suppress(FileExistsError):
         link.symlink_to(file)
-    atomic_text.flush(link.parent)
+    durable.flush(link.parent)
 
 
 def release(unit: str) -> None:
@@ -72,7 +72,7 @@ def _disarm(folder: Path, named: Sequence[Named]) -> None:
     name, labels = found["Name"].removeprefix("/"), found["Config"].get("Labels") or {}
     if any(each.name == name or each.is_project_of(labels) for each in named):
         host = json.loads(file.read_bytes()) | {"RestartPolicy": {"Name": "no", "MaximumRetryCount": 0}}
-        atomic_text.write(file, json.dumps(host), file.stat().st_mode & 0o777)
+        durable.write(file, json.dumps(host), file.stat().st_mode & 0o777)
 
 
 def _configured_root() -> str:
@@ -90,5 +90,5 @@ def _link(file: Path) -> Path:
 
 
 def _remove(file: Path) -> None:
-    atomic_text.delete(_link(file))
-    atomic_text.delete(file)
+    durable.delete(_link(file))
+    durable.delete(file)

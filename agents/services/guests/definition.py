@@ -12,7 +12,6 @@ from __future__ import annotations
 import base64
 import gzip
 import hashlib
-import os
 import re
 import zlib
 from contextlib import suppress
@@ -20,6 +19,7 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
+from agents.common.linux import durable
 from agents.sdk.errors import AgentFailure, Misconfigured
 from agents.services.guests.programs import PROBING_S, virsh
 
@@ -94,9 +94,7 @@ class Definition:
     def end_autostart(self) -> None:
         if self.starts_at_boot:
             virsh("autostart", "--disable", "--domain", self._name)
-            folder = os.open(DEFINED / "autostart", os.O_RDONLY)
-            os.fsync(folder)  # After a power cut, libvirt must not start a second copy.
-            os.close(folder)
+            durable.flush(DEFINED / "autostart")  # After a power cut, libvirt must not start a second copy.
 
     def set_memory_aside(self) -> None:
         """Keep what `virsh managedsave` has written from libvirt. It would destroy a disk that has changed since."""

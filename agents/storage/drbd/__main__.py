@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.checks.step_program import serve
-from agents.common.linux import atomic_text
+from agents.common.linux import durable
 from agents.runner.host import StepError, run
 from agents.storage.drbd import content, disks, host, jobs, maintenance, mounts, ports, records, settings
 from agents.storage.drbd.facts import Order
@@ -22,9 +22,9 @@ def _guard(order: Order) -> None:
     record, text = records.need(order.name), settings.guard(order.folders)
     records.save(replace(record, units=sorted({*record.units, *order.units}), guarded=True))
     for unit in order.units:
-        atomic_text.write(records.guard_file(unit), text)
+        durable.write(records.guard_file(unit), text)
     if not order.units:
-        atomic_text.write(records.boot_file(order.name), settings.absence(order.folders))
+        durable.write(records.boot_file(order.name), settings.absence(order.folders))
     run("systemctl", "daemon-reload")
 
 
@@ -33,10 +33,10 @@ def _unguard(order: Order) -> None:
     units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
     files = [each for each in map(records.guard_file, units) if each.exists()]
     for file in map(records.guard_file, units):  # A power cut may have left only its folder.
-        atomic_text.delete(file)
+        durable.delete(file)
         with suppress(OSError):
             file.parent.rmdir()
-    atomic_text.delete(records.boot_file(order.name))
+    durable.delete(records.boot_file(order.name))
     if files or (record and record.units):
         run("systemctl", "daemon-reload")
     if record and record.guarded:

@@ -25,7 +25,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import atomic_text
+from agents.common.linux import durable
 from agents.keeper import set_aside as aside
 from agents.runner import unit_properties
 from agents.runner.host import StepError, run
@@ -57,7 +57,7 @@ def seal_of(name: str) -> dict[str, dict[str, int]]:
 def mark_used(name: str, folders: Sequence[str]) -> None:
     """Note on the volume, and on this node, that the service's data are there."""
     if not set(folders) <= (used := used_folders(name)):
-        atomic_text.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
+        durable.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
     if (record := records.find(name)) and not record.used:
         records.save(replace(record, used=True))
 
@@ -67,7 +67,7 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
     for each in used.intersection(order.folders):
         raise StepError(f"{each} of the volume {order.name} has been in use, so it is not overwritten")
     seal = {**seal_of(order.name), "folders": dict.fromkeys(used, 1)} if used else {}
-    atomic_text.write(root / SEAL, json.dumps(seal))
+    durable.write(root / SEAL, json.dumps(seal))
     if last:
         for text in mounts.residents([Path(each) for each in order.folders]):
             raise StepError(f"{text}, and would stay in the original; end it, or let it leave that folder")
@@ -82,7 +82,7 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
         for kind, more in _accounts(order.units).items():
             table[kind].update(more)
         folders = dict.fromkeys((*used, *order.folders), 1)
-        atomic_text.write(root / SEAL, json.dumps({"folders": folders, **owners.extended(seal, table)}))
+        durable.write(root / SEAL, json.dumps({"folders": folders, **owners.extended(seal, table)}))
 
 
 def copy_out(order: Order, tell: Tell, *, last: bool) -> None:
@@ -103,7 +103,7 @@ def drop_copies(order: Order) -> None:
     record, root = records.need(order.name), root_of(order.name)
     points = set(mounts.points(record.volume.device))
     if str(root) in points and (used := used_folders(order.name)):
-        atomic_text.write(root / SEAL, json.dumps({**seal_of(order.name), "folders": dict.fromkeys(used, 1)}))
+        durable.write(root / SEAL, json.dumps({**seal_of(order.name), "folders": dict.fromkeys(used, 1)}))
         unused = set(root.glob("*-" + "[0-9a-f]" * 8)) - {stored(order.name, each) for each in used}
         run("rm", "-rf", "--one-file-system", "--", *unused)
     if set(order.folders) <= points:
@@ -120,11 +120,11 @@ def thaw(name: str) -> None:
     if is_frozen(name):
         for each in filter(os.path.ismount, json.loads(_frozen(name).read_bytes())):
             run("mount", "-o", "remount,bind,rw", each)
-        atomic_text.delete(_frozen(name))
+        durable.delete(_frozen(name))
 
 
 def _freeze(name: str, folders: Sequence[str]) -> None:
-    atomic_text.write(_frozen(name), json.dumps(list(folders)))
+    durable.write(_frozen(name), json.dumps(list(folders)))
     for each in folders:
         run("mount", "-o", "remount,bind,ro", each)
 
@@ -145,7 +145,7 @@ def put_back(name: str) -> None:
         if copy.exists() and copy.stat().st_ino == inode:
             set_aside(folder)
             copy.rename(folder)
-            atomic_text.flush(folder.parent)
+            durable.flush(folder.parent)
         if not folder.exists() or folder.stat().st_ino != inode:
             raise StepError(f"{copy} is gone. The data are still in {record.volume.store}")
 
@@ -163,7 +163,7 @@ def set_aside(folder: Path, like: Path | None = None) -> Path | None:
             found = model.stat()
             os.chown(folder, found.st_uid, found.st_gid)
             folder.chmod(stat.S_IMODE(found.st_mode))
-        atomic_text.flush(folder.parent)
+        durable.flush(folder.parent)
     return kept
 
 
@@ -221,7 +221,7 @@ def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None
         else:
             equal[str(source)] = copying.first_pass(source, target, tell)
     if not last:
-        atomic_text.write(notes, json.dumps(equal), 0o600)
+        durable.write(notes, json.dumps(equal), 0o600)
 
 
 def _refuse_writers(folders: Sequence[Path]) -> None:

@@ -19,7 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import atomic_text
+from agents.common.linux import durable
 from agents.runner.host import StepError, run
 from agents.storage.drbd import mounts, records, settings
 from agents.storage.drbd.facts import MIB, Room, Volume, clearing
@@ -84,7 +84,7 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
         if not (kinds := signatures(volume.disk)):
             _need_empty(volume)
             run("drbdadm", "create-md", "--force", volume.resource)
-            atomic_text.flush(Path(volume.disk))
+            durable.flush(Path(volume.disk))
         elif kinds != ["drbd"]:
             raise StepError(f"{volume.disk} has got a signature ({', '.join(kinds)})")
         records.save(replace(record, stage=Stage.MADE))
@@ -157,11 +157,11 @@ def remove(record: Record, *, with_disk: bool) -> None:
     volume = record.volume
     if Path(volume.device).exists() and volume.resource in run("drbdsetup", "show", "all").split():
         run("drbdsetup", "down", volume.resource)
-    atomic_text.delete(records.resource_file(volume))
+    durable.delete(records.resource_file(volume))
     if volume.room != Room.DEVICE:
         subprocess.run(("systemctl", "stop", _unit(volume).name), capture_output=True, check=False)
-        atomic_text.delete(_wanted(volume))
-        atomic_text.delete(_unit(volume))
+        durable.delete(_wanted(volume))
+        durable.delete(_unit(volume))
     if volume.room == Room.FILE:
         for loop in run("losetup", "--noheadings", "--output", "NAME", "--associated", volume.store).split():
             run("losetup", "--detach", loop)
@@ -174,7 +174,7 @@ def remove(record: Record, *, with_disk: bool) -> None:
 def _free(record: Record) -> None:
     volume = record.volume
     if volume.room == Room.FILE:
-        atomic_text.delete(Path(volume.store))
+        durable.delete(Path(volume.store))
     elif volume.room == Room.LVM and _has_logical_volume(volume):
         run("lvremove", "--yes", volume.store)
     elif volume.room == Room.DEVICE and record.stage != Stage.BEGUN and signatures(volume.disk) in (["drbd"],):
@@ -182,9 +182,7 @@ def _free(record: Record) -> None:
 
 
 def _configure(volume: Volume, secret: str, commands: str) -> None:
-    atomic_text.write(
-        records.resource_file(volume), settings.drbd(volume, secret, module_version() or 8, commands), 0o600
-    )
+    durable.write(records.resource_file(volume), settings.drbd(volume, secret, module_version() or 8, commands), 0o600)
 
 
 def _allocate(volume: Volume, size_bytes: int) -> None:
@@ -192,7 +190,7 @@ def _allocate(volume: Volume, size_bytes: int) -> None:
         with os.fdopen(os.open(volume.store, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
             os.posix_fallocate(file.fileno(), 0, size_bytes)
             os.fsync(file.fileno())
-        atomic_text.flush(Path(volume.store).parent)
+        durable.flush(Path(volume.store).parent)
     elif volume.room == Room.LVM and not _has_logical_volume(volume):
         run("lvcreate", "--yes", "--size", f"{size_bytes}b", "--name", Path(volume.store).name, volume.place)
 
@@ -204,7 +202,7 @@ def _has_logical_volume(volume: Volume) -> bool:
 def provide(volume: Volume) -> None:
     """Let the disk be there, now and after each boot."""
     if text := settings.boot_unit(volume):
-        atomic_text.write(_unit(volume), text)
+        durable.write(_unit(volume), text)
         if not _wanted(volume).is_symlink():
             _wanted(volume).parent.mkdir(exist_ok=True)
             _wanted(volume).symlink_to(_unit(volume))

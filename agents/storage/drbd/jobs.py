@@ -18,7 +18,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import IO, Final
 
-from agents.common.linux import atomic_text
+from agents.common.linux import durable
 from agents.common.secrecy import covered
 from agents.runner.host import StepError
 from agents.storage.drbd import records
@@ -96,7 +96,7 @@ def _be_job(name: str, begun: Progress, work: Callable[[Tell], object], lock: IO
 
 
 def _publish(name: str, state: Progress) -> None:
-    atomic_text.write(_file(name, "progress"), json.dumps(asdict(state)))
+    durable.write(_file(name, "progress"), json.dumps(asdict(state)))
 
 
 def _file(name: str, kind: str) -> Path:

@@ -9,7 +9,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from agents.common.formats.step_values import known
-from agents.common.linux import atomic_text
+from agents.common.linux import durable
 from agents.runner.host import StepError
 from agents.storage.drbd import facts
 from agents.storage.drbd.facts import Volume
@@ -65,12 +65,12 @@ def every() -> list[Record]:
 
 def save(record: Record) -> None:
     HOME.mkdir(0o700, exist_ok=True)
-    atomic_text.flush(HOME.parent)
-    atomic_text.write(HOME / f"{record.volume.name}.json", json.dumps(asdict(record)), 0o600)
+    durable.flush(HOME.parent)
+    durable.write(HOME / f"{record.volume.name}.json", json.dumps(asdict(record)), 0o600)
 
 
 def drop(name: str) -> None:
-    atomic_text.delete(HOME / f"{name}.json")
+    durable.delete(HOME / f"{name}.json")
 
 
 def resource_file(volume: Volume) -> Path:

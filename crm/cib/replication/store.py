@@ -34,6 +34,7 @@ from typing import Any, Final
 
 from lxml import etree
 
+from agents.common.linux.durable import flush, write_in_place
 from crm.cib import xml
 from crm.cib.replication.lineage import Lineage
 from crm.cib.replication.record_changes import content_digest, only_records
@@ -211,7 +212,7 @@ class CibStore:
         lineage = str(Lineage().recorded((0, 0), False))
         signature = Signature(hashlib.sha256(data).hexdigest(), xml.version(document), self._serial + 1, lineage)
         _write_synced(_signature_path(path), signature.text().encode())
-        _sync_folder(self.folder)
+        flush(self.folder)
         reports.append(_report(Severity.WARNING, "cib-unsigned", path, "it had no signature; taken as it is"))
 
     def _finish_rename(self, current: Path, reports: list[ReportItem]) -> bool:
@@ -227,7 +228,7 @@ class CibStore:
         except (OSError, ValueError):
             return False
         waiting.rename(current)
-        _sync_folder(self.folder)
+        flush(self.folder)
         reports.append(
             _report(
                 Severity.NOTICE,
@@ -263,7 +264,7 @@ class CibStore:
         else:
             signature.unlink()
             message = "the newest CIB is missing, its signature is there"
-        _sync_folder(self.folder)
+        flush(self.folder)
         reports.append(_report(Severity.ERROR, "cib-damaged", current, message))
         return True
 
@@ -301,7 +302,7 @@ class CibStore:
         yield "signature renamed"
         _new(current).replace(current)
         yield "document renamed"
-        _sync_folder(self.folder)
+        flush(self.folder)
         yield "folder synced"
         self._forget_old()
 
@@ -397,7 +398,7 @@ class CibStore:
         _write_synced(path, document)
         _write_synced(path.with_name(path.name + ".why"), (why + "\n").encode())
         _bound(folder, KEEP_ASIDE)
-        _sync_folder(folder)
+        flush(folder)
         return path
 
     def kept_aside(self) -> list[tuple[Path, str]]:
@@ -460,40 +461,20 @@ def _write_synced(path: Path, data: bytes, spares: Iterable[Path] = ()) -> None:
     If the disk is full, overwrite the first of the spare files that is large enough.
     """
     try:
-        _write(path, data, os.O_TRUNC)
+        write_in_place(path, data, os.O_TRUNC)
     except OSError as error:
         if error.errno not in _FULL:
             raise
         for spare in spares:
             spare.replace(path)
             try:
-                _write(path, data, 0)
+                write_in_place(path, data, 0)
             except OSError as again:
                 if again.errno not in _FULL:
                     raise
             else:
                 return
         raise
-
-
-def _write(path: Path, data: bytes, flags: int) -> None:
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | flags, 0o600)
-    try:
-        view = memoryview(data)
-        while view:
-            view = view[os.write(descriptor, view) :]
-        os.ftruncate(descriptor, len(data))
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
-def _sync_folder(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def _age(path: Path) -> tuple[int, str]:

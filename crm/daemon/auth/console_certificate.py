@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 
 RENEW_S: Final = 180 * 86400
 """Age at which the console gets a new certificate. The old one is valid for 800 days."""

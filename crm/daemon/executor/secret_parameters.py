@@ -18,7 +18,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux.atomic_file import make_folder, sync_folder, write_atomically
+from agents.common.linux.durable import flush, make_folder, write_atomically
 from agents.common.secrecy import STASHED
 from agents.types import Operation
 
@@ -81,7 +81,7 @@ def write_value(file: Path, value: str | None) -> None:
         file.unlink(missing_ok=True)
         sign.unlink(missing_ok=True)
         with contextlib.suppress(FileNotFoundError):
-            sync_folder(file.parent)
+            flush(file.parent)
         return
     make_folder(file.parent)
     new_sum, old_sums = f"{sum_of(value)}\n".encode(), sign.read_bytes() if sign.exists() else b""

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from crm.daemon.base.tasks import Tasks
 
 RETRY_S: Final = 5.0

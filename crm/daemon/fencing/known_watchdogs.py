@@ -19,7 +19,7 @@ from functools import partial
 from typing import Final
 
 from agents.common.ipc.errors import ApiError
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing.host import FencingHost
 from messaging.types import View

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from agents.types import ExecStatus, OperationResult
 from crm.core.fencing.configuration import FenceConfiguration
 from crm.daemon.base.clock import now_ms

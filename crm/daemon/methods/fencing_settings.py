@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from crm.api.server import Call
 from crm.daemon.auth.access import name_of
 from crm.daemon.base.settings import load

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.common.linux.atomic_file import sync_folder
+from agents.common.linux.durable import flush
 from crm.daemon.methods.base import ASK_AGAIN_S
 from crm.daemon.methods.change_lock import CURRENT, ChangeLock
 from crm.daemon.methods.quorum import QuorumMethods
@@ -173,7 +173,7 @@ def replace_file(source: Path) -> None:
         return
     try:
         fresh.replace(source)
-        sync_folder(source.parent)
+        flush(source.parent)
     except OSError as error:
         raise ApiError(errors.FAILED, f"{source} cannot be replaced: {error.strerror}") from None
 

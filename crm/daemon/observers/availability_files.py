@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux.atomic_file import sync_folder, write_atomically
+from agents.common.linux.durable import flush, write_atomically
 from crm.health.availability import record
 from crm.health.availability.last_served import LastServed
 from crm.health.availability.record import Evidence, Piece
@@ -42,7 +42,7 @@ class AvailabilityFiles:
         stopped = record.decode(self._read(_STOPPED))
         if stopped:
             (self.folder / _STOPPED).unlink()  # After a power cut it would be untrue.
-            sync_folder(self.folder)
+            flush(self.folder)
         return {name for name, evidence in last.items() if evidence is not Evidence.DELETED}, stopped
 
     def keep_stopped(self, pieces: Iterable[Piece]) -> None:

@@ -17,7 +17,7 @@ from typing import Final
 from agents.checks import service_probe
 from agents.checks.check import Check, Result, Topic, lacks_network
 from agents.checks.port_probe import MAX_TRIED, knock
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from agents.common.process.daemon_thread import in_loose_thread
 from crm.daemon.base import clock
 from crm.daemon.node.assembly import Node

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 from crm.cib import xml
 from crm.core.events.select import Selection
 from crm.daemon.base import clock

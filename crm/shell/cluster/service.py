@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import durable
 from crm.shell.cluster.level import CONFIG
 from crm.shell.session import ShellError
 
@@ -100,11 +101,7 @@ def _save() -> None:
     """Return when the unit and its link are on the disk. systemctl does not wait for that."""
     for path in (PLACE, PLACE.parent / "multi-user.target.wants", PLACE.parent):
         with contextlib.suppress(OSError):  # A package has its unit elsewhere.
-            descriptor = os.open(path, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
+            durable.flush(path)
 
 
 def withdraw(before: Before) -> None:

@@ -7,7 +7,6 @@ complete new configuration or its old one.
 from __future__ import annotations
 
 import contextlib
-import os
 import socket
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -16,8 +15,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from agents.common.linux.atomic_file import sync_folder
+from agents.common.linux import durable
 from agents.common.linux.devices import why_unfit
+from agents.common.linux.durable import flush
 from crm import config as configuration
 from crm.config import hosts
 from crm.config.ports import link_port
@@ -69,7 +69,7 @@ def write_all(
             _write(file.path, file.data, file.mode)
             before.append((file.path, old, mode))
         for folder in {path.parent for path in (*made, *(each[0] for each in before))}:
-            sync_folder(folder)
+            flush(folder)
         if then is not None:
             then()
     except (OSError, ShellError, KeyboardInterrupt) as error:
@@ -98,14 +98,7 @@ def _make_folder(folder: Path, private: Path | None) -> list[Path]:
 def _write(path: Path, data: bytes, mode: int) -> None:
     fresh = path.with_name(f".{path.name}.new")
     try:
-        # The mode is set from the beginning: others must never be able to read a key, not even briefly.
-        handle = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
-        with os.fdopen(handle, "wb") as file:
-            os.fchmod(handle, mode)
-            file.write(data)
-            file.flush()
-            os.fsync(handle)
-        fresh.replace(path)
+        durable.write_atomically(path, data, mode=mode, temporary=fresh.name)
     except OSError:
         with contextlib.suppress(OSError):
             fresh.unlink()

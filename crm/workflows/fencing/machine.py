@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.checks.step_program import serve
-from agents.common.linux.atomic_file import write_atomically
 from agents.common.linux.devices import why_unfit
+from agents.common.linux.durable import write_atomically
 from agents.runner.paths import AgentPaths, first_existing
 from crm.workflows.fencing.ways import WAYS
 from fencing.poison import disk as pills

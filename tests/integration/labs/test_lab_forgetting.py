@@ -10,7 +10,7 @@ import pytest
 from conftest import make_labs
 from data_faults.services import sh
 
-from agents.common.linux import atomic_file
+from agents.common.linux import durable
 from crm.shell.lab import disk
 from crm.shell.lab.layout import LabError
 
@@ -50,7 +50,7 @@ def test_a_removed_fsync_is_found(made):
         (program := made.lab.shared / "write.py").write_text(f"{source}\n{call}\n")
         return left_after(made, f"{sys.executable} {program}", crash)
 
-    source = Path(atomic_file.__file__).read_text()
+    source = Path(durable.__file__).read_text()
     assert left_by(source) == "new"
     assert any(left_by(source.replace("os.fsync(descriptor)", "pass", 1)) != "new" for _ in range(TRIES))
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from agents.common.linux.atomic_file import write_atomically
+from agents.common.linux.durable import write_atomically
 
 
 @pytest.mark.parametrize("recycle", [False, True])
