@@ -25,7 +25,7 @@ RELIEF: Final = 1.2
 """A warning ends only at this multiple of its limits, so that it does not come and go."""
 FAILED: Final = "failed"
 """The item of a disk that is read-only or lost. That is another fault than a lack of room."""
-MOUNTINFO: Final = Path("/proc/self/mountinfo")
+MOUNTINFO: Final = mount_table.MOUNTINFO
 LOST: Final = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.EHOSTDOWN)
 """The errors of a disk or a file server that has gone."""
 _READ_ONLY_AFTER_ERRORS: Final = ("ext2", "ext3", "ext4", "btrfs", "f2fs", "ocfs2")

@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import mount_table
 from agents.services.guests.facts import LOCAL, MISSING
-from agents.services.guests.programs import call
 
 _LOCAL_TYPES: Final = frozenset(("ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "tmpfs", "overlay", "vfat"))
 _IDENTITIES: Final = ("dm/uuid", "wwid", "device/wwid", "serial", "loop/backing_file")
@@ -22,7 +22,7 @@ def behind(name: str) -> str:
     if path.is_block_device():
         number = path.stat().st_rdev
         return _device(Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve())
-    kind = call("findmnt", "--noheadings", "--output=FSTYPE", "--target", name).split()[-1]
+    kind = mount_table.kind_of(path)
     if kind in _LOCAL_TYPES:
         return LOCAL
     # Hosts may use different names for one server or disk, but they see the same inodes.

@@ -18,6 +18,7 @@ from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.known_agents import resource_of
+from agents.common.linux import mount_table
 from agents.runner.host import StepError, has_systemd, need, run
 from agents.storage.drbd import copying, disks, mounts, owners, ports, records, settings
 from agents.storage.drbd.facts import Folder, Host, Link, Order
@@ -180,9 +181,7 @@ def _is_local(device: str) -> bool:
 
 
 def _file_problem(disk: Path) -> str:
-    if (
-        kind := run("findmnt", "--noheadings", "--output", "FSTYPE", "--target", disk).split()[-1]
-    ) not in _FILE_SYSTEMS:
+    if (kind := mount_table.kind_of(disk)) not in _FILE_SYSTEMS:
         return f"{disk} is on {kind}, and a file needs {' or '.join(_FILE_SYSTEMS)}"
     return "" if owners.kernel_is_at_least(5, 10) else "a file needs Linux 5.10"
 

@@ -19,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import mount_table
 from agents.common.linux.mount_table import unescaped
 
 GRACE_S: Final = 3
@@ -28,9 +29,8 @@ _EXPORTS: Final = Path("/var/lib/nfs/etab")
 
 
 def table(process: Path = _PROC / "self") -> list[tuple[str, str]]:
-    """Return the device number, such as 147:0, and the mount point of each mount (proc_pid_mountinfo(5))."""
-    rows = (line.split(b" ") for line in (process / "mountinfo").read_bytes().splitlines())
-    return [(row[2].decode(), unescaped(row[4])) for row in rows]
+    """Return the device number, such as 147:0, and the mount point of each mount."""
+    return [(each.device, each.point) for each in mount_table.read_all(process / "mountinfo")]
 
 
 def points(device: str, process: Path = _PROC / "self") -> list[str]:

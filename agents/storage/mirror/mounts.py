@@ -10,20 +10,20 @@ from __future__ import annotations
 import os
 import re
 import stat
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from itertools import chain
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.linux import mount_table
 from agents.storage.mirror import tree
 from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.scope import Scope, is_within, parent_of
 
 VISIT_S: Final = 3600
 FSTAB: Final = "/etc/fstab"
-_MOUNTINFO: Final = Path("/proc/self/mountinfo")
 _REMOTE: Final = re.compile(r"nfs|cifs|smb|fuse|autofs|ceph|9p|virtiofs|gfs2|ocfs2")
 
 
@@ -37,12 +37,12 @@ class Ground(NamedTuple):
 
 def mounted() -> dict[str, str]:
     """Return the type of the file system at each mount point."""
-    return {point: kind for point, kind, _ in _table("/proc/self/mounts")}
+    return {each.point: each.kind for each in mount_table.read_all()}
 
 
 def ground_of(scope: Scope) -> Ground:
     inodes = tuple(_folder_inode(name) for root in scope.roots for name in (parent_of(root), root))
-    return Ground(_points(scope, _MOUNTINFO.read_bytes()), inodes)
+    return Ground(_points(scope, mount_table.read_all()), inodes)
 
 
 def _folder_inode(name: str) -> int:
@@ -53,11 +53,9 @@ def _folder_inode(name: str) -> int:
 
 
 @lru_cache(maxsize=1)
-def _points(scope: Scope, mountinfo: bytes) -> Mapping[str, str]:
-    """Parse the kernel's table only when it has changed. It is read for each message to a spare."""
-    lines = map(bytes.split, mountinfo.splitlines())
-    points = {_unescaped(words[4]): b" ".join((words[0], *words[2:4])).decode(errors="replace") for words in lines}
-    return {point: identity for point, identity in points.items() if matters(scope, point)}
+def _points(scope: Scope, mounts: tuple[mount_table.Mount, ...]) -> Mapping[str, str]:
+    """Search the mounts only when they have changed. They are read for each message to a spare."""
+    return {each.point: f"{each.id} {each.device} {each.root}" for each in mounts if matters(scope, each.point)}
 
 
 def needed(scope: Scope, used: Collection[str], ledger: Ledger) -> list[str]:
@@ -76,7 +74,7 @@ def lacks_files(scope: Scope, point: str, ledger: Ledger) -> bool:
 
 def missing(scope: Scope, known: Collection[str] = ()) -> list[str]:
     """Return the mount points of the folders that are `known` or in fstab(5), and have no file system now."""
-    listed = (point.rstrip("/") for point, _, options in _table(FSTAB) if "noauto" not in options.split(","))
+    listed = (point.rstrip("/") for point in _mounted_at_boot())
     return sorted(point for point in {*known, *listed} - mounted().keys() if point and matters(scope, point))
 
 
@@ -96,7 +94,7 @@ class Disks:
 
     @cached_property
     def _own(self) -> set[str]:
-        listed = {point for point, _, options in _table(FSTAB) if "noauto" not in options.split(",")}
+        listed = _mounted_at_boot()
         local = {point: kind for point, kind in self._kinds.items() if not _REMOTE.match(kind)}
         return {"/", *(point for point, kind in local.items() if point in listed or kind == "zfs")}
 
@@ -119,17 +117,5 @@ def top_of(name: str, points: Collection[str]) -> str:
     return name
 
 
-def _table(path: str) -> Iterator[tuple[str, str, str]]:
-    with suppress(FileNotFoundError):
-        yield from _rows(Path(path).read_bytes())
-
-
-@lru_cache(maxsize=2)
-def _rows(table: bytes) -> tuple[tuple[str, str, str], ...]:
-    # In fstab, the options may be missing.
-    lines = ([*words, b""] for words in map(bytes.split, table.splitlines()) if len(words) > 2 and words[0][:1] != b"#")
-    return tuple((_unescaped(words[1]), os.fsdecode(words[2]), os.fsdecode(words[3])) for words in lines)
-
-
-def _unescaped(point: bytes) -> str:
-    return os.fsdecode(re.sub(rb"\\([0-3][0-7]{2})", lambda found: bytes([int(found[1], 8)]), point))
+def _mounted_at_boot() -> set[str]:
+    return {each.point for each in mount_table.read_fstab(Path(FSTAB)) if "noauto" not in each.options}

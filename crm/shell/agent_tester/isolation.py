@@ -16,13 +16,13 @@ import contextlib
 import ctypes
 import os
 import random
-import re
 import struct
 from collections.abc import Collection, Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import mount_table
 from agents.common.linux.syscalls import by_library
 from agents.runner.process import processes
 
@@ -103,10 +103,8 @@ def run_without(hidden: Collection[Path]) -> Iterator[None]:
 
 
 def mounts_in(folder: Path) -> set[Path]:
-    """Return the mount points at and below a folder. The kernel writes their blanks in octal."""
-    names = (line.split()[1] for line in Path("/proc/self/mounts").read_bytes().splitlines())
-    plain = (re.sub(rb"\\(\d{3})", lambda found: bytes([int(found[1], 8)]), name) for name in names)
-    return {path for name in plain if (path := Path(os.fsdecode(name))).is_relative_to(folder)}
+    """Return the mount points at and below a folder."""
+    return {path for path in map(Path, mount_table.read()) if path.is_relative_to(folder)}
 
 
 def _show(entry: Path, place: Path) -> None:

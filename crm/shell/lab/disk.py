@@ -26,6 +26,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.linux import mount_table
 
 SIZE = 64 << 30
 """Size of the disk in bytes. The file only takes the space of its contents."""
@@ -189,9 +190,5 @@ def _quoted(path: Path) -> str:
 
 def _mounted() -> list[Path]:
     """Return the mount points of real file systems, those nearest to the root first."""
-    found = set()
-    for line in Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines():
-        left, _, right = line.partition(" - ")
-        if right.split()[0] in REAL:
-            found.add(Path(left.split()[4].encode().decode("unicode_escape")))
+    found = {Path(each.point) for each in mount_table.read_all() if each.kind in REAL}
     return sorted((path for path in found if path.is_dir()), key=lambda path: len(path.parts))
