@@ -5,12 +5,13 @@ A question that fails is no answer: it raises `NoAnswer` with the words of the d
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import subprocess
 from pathlib import Path
 from typing import Final, NamedTuple
+
+from agents.common.process import programs
 
 QUESTION_LIMIT_S: Final = 4
 """Time for one answer. All questions of a monitor have to fit into its timeout."""
@@ -111,15 +112,7 @@ def _place(file: str, offset: str) -> tuple[int, int]:
 def _run(command: tuple[str, ...], variable: str, password: str) -> str:
     """Return the output of a client. It gets the password in a variable, which other users cannot read."""
     try:
-        ended = subprocess.run(
-            command,
-            env={**os.environ, variable: password} if password else None,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            timeout=QUESTION_LIMIT_S,
-        )
+        ended = programs.run(command, variables={variable: password} if password else None, limit_s=QUESTION_LIMIT_S)
     except subprocess.TimeoutExpired:
         raise NoAnswer(f"no answer within {QUESTION_LIMIT_S} s") from None
     except OSError as error:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import ipaddress
 import json
-import os
 import shutil
-import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
+from agents.common.process import programs
 from agents.common.process.tool_errors import first_error
 from agents.runner.paths import AgentPaths
 
@@ -20,25 +19,18 @@ class StepError(Exception):
 
 def run(*command: object, variables: Mapping[str, str] | None = None, text: str = "") -> str:
     """Return the output of a program. Raise StepError if it fails."""
-    ended = subprocess.run(
-        [str(word) for word in command],
-        env={**os.environ, **(variables or {})},
-        input=text,
-        capture_output=True,
-        text=True,
-        errors="replace",
-    )
+    ended = programs.run(command, variables=variables, text=text)
     if ended.returncode != 0:
         said = first_error((ended.stderr or ended.stdout).splitlines())
         raise StepError(f"{command[0]} failed: {said or f'exit code {ended.returncode}'}")
     return ended.stdout.strip()
 
 
-def need(programs: Mapping[str, str], agent: str = "") -> None:
-    """Raise StepError if programs or an agent of `resource-agents` are missing. `programs`: the package of each."""
+def need(needed: Mapping[str, str], agent: str = "") -> None:
+    """Raise StepError if programs or an agent of `resource-agents` are missing. `needed`: the package of each."""
     from agents.runner import catalog  # It needs lxml, and agents run without site packages.
 
-    missing = {name: package for name, package in programs.items() if shutil.which(name) is None}
+    missing = {name: package for name, package in needed.items() if shutil.which(name) is None}
     if agent and agent not in catalog.ocf_agents(AgentPaths.from_environment(), "heartbeat"):
         missing[f"ocf:heartbeat:{agent}"] = "resource-agents"
     if missing:

@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import ClassVar, Final
 
+from agents.common.process import programs
 from agents.sdk.errors import AgentFailure, NotInstalled
 from agents.sdk.parameters import Parameter
 from agents.sdk.score import Score
@@ -107,16 +108,13 @@ class Agent:
         """
         words = [str(word) for word in command]
         try:
-            ended = subprocess.run(
-                words, capture_output=True, text=True, errors="replace", timeout=timeout_s, stdin=subprocess.DEVNULL
-            )
+            ended = programs.run(words, limit_s=timeout_s)
         except FileNotFoundError:
             raise NotInstalled(f"the program {words[0]} is not installed") from None
         except subprocess.TimeoutExpired:
             raise AgentFailure(f"{' '.join(words)} did not end within {timeout_s:g} s") from None
         if check and ended.returncode != 0:
-            said = (ended.stderr or ended.stdout).strip().splitlines()
-            raise AgentFailure(f"{' '.join(words)}: {said[-1] if said else f'exit code {ended.returncode}'}")
+            raise AgentFailure(f"{' '.join(words)}: {programs.last_words(ended)}")
         return ended.stdout
 
     def promotion_score(self, score: int | None) -> None:

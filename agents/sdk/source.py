@@ -22,7 +22,7 @@ def is_agents_code(module_globals: Mapping[str, object]) -> bool:
 
 
 def _is_ours(module: str) -> bool:
-    return module.startswith("agents.") and not module.startswith("agents.sdk")
+    return module.startswith("agents.") and not module.startswith(("agents.sdk", "agents.common.process.programs"))
 
 
 def reason_of(error: BaseException) -> str:

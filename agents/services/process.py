@@ -8,6 +8,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Daemon, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.parameters import Seconds
 
@@ -64,15 +65,12 @@ class Process(Agent):
         if state is not State.RUNNING or not self.check:
             return state
         try:
-            ended = subprocess.run(
+            ended = programs.run(
                 # As an argument, the check would be found by its own `pgrep -f`.
                 ["/bin/sh", "-c", 'eval "$VIGIL_COMMAND"'],
-                capture_output=True,
-                text=True,
-                errors="replace",
-                timeout=self.check_timeout,
+                limit_s=self.check_timeout,
                 cwd=self.directory,
-                env={**os.environ, **self._variables(), "VIGIL_COMMAND": self.check},
+                variables={**self._variables(), "VIGIL_COMMAND": self.check},
             )
         except subprocess.TimeoutExpired:
             raise AgentFailure(f"the check did not end within {self.check_timeout:g} s") from None

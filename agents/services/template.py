@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 import shlex
-import subprocess
 from pathlib import Path
 
+from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.agent import cluster_tool
 from agents.services import cluster
@@ -110,7 +110,6 @@ class Template(Agent):
             raise AgentFailure(f"{self.source}: {error.args[0] if error.args else error}") from None
 
     def _command(self, text: str) -> None:
-        ended = subprocess.run(["/bin/sh", "-c", text], capture_output=True, text=True, errors="replace", cwd="/")
+        ended = programs.run(["/bin/sh", "-c", text], cwd="/")
         if ended.returncode != 0:
-            said = (ended.stderr or ended.stdout).strip().splitlines()
-            raise AgentFailure(f"{text}: {said[-1] if said else f'exit code {ended.returncode}'}")
+            raise AgentFailure(f"{text}: {programs.last_words(ended)}")

@@ -110,3 +110,15 @@ def test_each_file_that_a_shell_agent_loads_exists():
     files = set(re.findall(r"(?:/\.\.\}|\$agents)/([\w/.]+)", text))
     assert "sdk/run.py" in files
     assert [name for name in files if not (agents / name).exists()] == []
+
+
+@pytest.mark.parametrize(
+    ("pattern", "packages", "home"),
+    [
+        (r"subprocess\.(run|call|check_\w+)\(", ("agents",), "agents.common.process.programs"),
+        (r"/proc/(self/)?mount|\"findmnt\"", PACKAGES, "agents.common.linux.mount_table"),
+    ],
+)
+def test_one_module_does_this_for_all(pattern, packages, home):
+    texts = {name: path.read_text(encoding="utf-8") for name, path in MODULES.items() if name.startswith(packages)}
+    assert [name for name, text in texts.items() if re.search(pattern, text)] == [home]

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
-import subprocess
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.process import programs
 
 
 class Placed(NamedTuple):
@@ -22,11 +22,7 @@ def mistake(addresses: str) -> str:
     """Return the first mistake that ocf:vigil:Addresses finds in a list; "" if there is none, or no awk to ask."""
     given = {"PATH": os.defpath, "OCF_RESKEY_addresses": addresses, "USUAL_NIC": "nic"}
     command = ("awk", "-f", str(CODE_ROOT / "agents/common/shell/addresses.awk"), os.devnull)
-    try:
-        said = subprocess.run(command, env=given, capture_output=True, check=False).stdout
-    except OSError:
-        return ""
-    return said.decode(errors="replace").partition("\n")[0].removeprefix("=")
+    return programs.try_output(command, env=given).partition("\n")[0].removeprefix("=")
 
 
 def read(parameters: Mapping[str, str]) -> list[Placed]:

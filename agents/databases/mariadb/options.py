@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 import zlib
 from collections.abc import Iterator
 from functools import cached_property
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import Cause
+from agents.common.process import programs
 from agents.keeper.files import read, write
 from agents.sdk import NotInstalled
 
@@ -121,7 +121,7 @@ class Options:
                 file.chmod(0o644)
 
     def _ask(self, name: str, *words: str) -> str:
-        ended = subprocess.run([self.program(name), *words], capture_output=True, text=True, errors="replace", cwd="/")
+        ended = programs.run([self.program(name), *words], cwd="/")
         if ended.returncode:
             raise NotInstalled(f"{name} has failed: {' '.join(ended.stderr.split())}")
         return ended.stdout

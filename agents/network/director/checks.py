@@ -6,13 +6,13 @@ import hashlib
 import os
 import re
 import socket
-import subprocess
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
 from agents.common.net import requests
+from agents.common.process import programs
 from agents.network.director.model import Real, Wrong
 
 MOST_BYTES: Final = 1 << 20
@@ -188,7 +188,7 @@ def _datagrams(check: Check, real: Real, port: int) -> socket.socket:
 def _ping(check: Check, real: Real) -> str:
     words = ["ping", "-n", "-q", "-c", "1", real.address]
     try:
-        ended = subprocess.run(words, capture_output=True, timeout=check.timeout_s, stdin=subprocess.DEVNULL)
+        ended = programs.run(words, limit_s=check.timeout_s)
     except FileNotFoundError:
         return "the program ping is not installed on this node"
     return "" if ended.returncode == 0 else "it does not answer to ping"

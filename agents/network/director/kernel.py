@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import socket
-import subprocess
 import zlib
 from collections.abc import Mapping
 from contextlib import suppress
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from agents.common.net import garp
+from agents.common.process import programs
 from agents.network.director import flows, ipvs, nft, ruleset
 from agents.network.director.model import Forward, Real, Service
 
@@ -50,7 +50,7 @@ class Backend(Protocol):
 
 def _run(words: tuple[str, ...], text: str = "", check: bool = True) -> str:
     try:
-        ended = subprocess.run(words, input=text, capture_output=True, text=True, errors="replace")
+        ended = programs.run(words, text=text)
     except OSError as error:
         raise Refused(f"{words[0]}: {error.strerror}") from None
     if check and ended.returncode != 0:

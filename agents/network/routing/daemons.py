@@ -8,12 +8,12 @@ from __future__ import annotations
 import ipaddress
 import json
 import re
-import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, Protocol
 
 from agents.common.formats.routing_attributes import UP, Address, Neighbour
+from agents.common.process import programs
 
 ANSWER_S: Final = 3
 SOCKET: Final = "bird.ctl"
@@ -43,12 +43,7 @@ def speaker(daemon: str, own_folder: Path) -> Speaker:
 
 
 def _run(words: Sequence[str], folder: Path | None = None) -> str:
-    try:
-        return subprocess.run(
-            words, capture_output=True, text=True, errors="replace", timeout=ANSWER_S, cwd=folder, check=False
-        ).stdout
-    except (OSError, subprocess.TimeoutExpired):
-        return ""
+    return programs.try_output(words, limit_s=ANSWER_S, cwd=folder)
 
 
 def _is_router(text: str, nic: str, neighbour: Neighbour) -> bool:

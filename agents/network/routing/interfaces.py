@@ -12,13 +12,13 @@ from __future__ import annotations
 import fcntl
 import ipaddress
 import json
-import subprocess
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
 from agents.common.formats.routing_attributes import ANNOUNCING, Address, Neighbour
+from agents.common.process import programs
 from agents.sdk import AgentFailure
 
 QUIET: Final = "vigil-quiet"
@@ -30,7 +30,7 @@ Interface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
 def ip(*words: object) -> Any:
     """Run `ip`, and return its JSON. Raise AgentFailure."""
     command = ["ip", "-json", *map(str, words)]
-    ended = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
+    ended = programs.run(command)
     if ended.returncode != 0:
         raise AgentFailure(f"{' '.join(command)}: {ended.stderr.strip()}")
     return json.loads(ended.stdout or "[]")

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.formats.routing_attributes import Peering
+from agents.common.process import programs
 from agents.network.routing import daemons, interfaces
 from agents.sdk import AgentFailure
 
@@ -53,7 +54,7 @@ class OwnBird:
                 os.chown(path, -1, group)
                 path.chmod(mode)
             command += ["-u", USER, "-g", str(group)]
-        parsed = subprocess.run([*command, "-p"], cwd=self._folder, capture_output=True, text=True, check=False)
+        parsed = programs.run([*command, "-p"], cwd=self._folder)
         if parsed.returncode != 0:
             raise AgentFailure(f"BIRD refuses its configuration; expected BIRD 2 or 3: {parsed.stderr.strip()}")
         self._process, self._loaded = subprocess.Popen(command, cwd=self._folder), configuration
@@ -81,4 +82,4 @@ def conflict(peering: Peering) -> str:
 
 
 def _sockets(*selection: str) -> bool:
-    return bool(subprocess.run(["ss", "-Hn", *selection], capture_output=True, check=False).stdout.strip())
+    return bool(programs.run(["ss", "-Hn", *selection]).stdout.strip())

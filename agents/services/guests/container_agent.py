@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, ClassVar, Final
 
+from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.errors import say_reason
 from agents.services.guests.programs import ENDED, Wrecked, call, described
@@ -94,5 +95,4 @@ class Container(Agent):
 
     def _last_words(self) -> str:
         words = ("podman", "logs", "--tail=2", "--", self.name)
-        said = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
-        return said.decode(errors="replace") or "it wrote nothing"
+        return programs.run(words, stderr=subprocess.STDOUT).stdout or "it wrote nothing"

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import subprocess
 from typing import Any, Final
 
+from agents.common.process.programs import run
 from agents.sdk.errors import AgentFailure, NotInstalled
 
 LOCAL: Final = "qemu:///system"
@@ -32,15 +32,7 @@ class Wrecked(AgentFailure):
 def call(*words: str, limit_s: float = ANSWER_S, text: str = "") -> str:
     """Return the output of a program. Raise AgentFailure."""
     try:
-        ended = subprocess.run(
-            words,
-            input=text,
-            capture_output=True,
-            encoding="utf-8",
-            errors="replace",
-            timeout=limit_s,
-            env={**os.environ, "LC_ALL": "C.UTF-8"},
-        )
+        ended = run(words, text=text, limit_s=limit_s, variables={"LC_ALL": "C.UTF-8"})
     except FileNotFoundError:
         raise NotInstalled(f"the program {words[0]} is not installed") from None
     except subprocess.TimeoutExpired:

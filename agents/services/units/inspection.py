@@ -10,7 +10,6 @@ import pwd
 import re
 import shutil
 import stat
-import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -19,6 +18,7 @@ from typing import Final
 
 from agents.checks.check import SCRIPTS
 from agents.checks.problem import HostProblem, Unmet, missing
+from agents.common.process import programs
 from agents.runner.host import has_systemd
 from agents.runner.systemd import parts as unit_parts
 from agents.runner.systemd.parts import commands, is_interpreter
@@ -196,7 +196,8 @@ def _is_closed_to(unit: Properties, path: str) -> bool:
             return False
         named = [grp.getgrnam(each).gr_gid for each in unit_parts.named(unit, "Group", "SupplementaryGroups")]
         groups = [*os.getgrouplist(user.pw_name, user.pw_gid), *named]
-        return subprocess.call(("test", "-r", path), user=user.pw_uid, group=user.pw_gid, extra_groups=groups) == 1
+        ended = programs.run(("test", "-r", path), user=user.pw_uid, group=user.pw_gid, extra_groups=groups)
+        return ended.returncode == 1
     return False
 
 

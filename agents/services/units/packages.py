@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from agents.checks.notes import Notes
+from agents.common.process import programs
 
 _DATABASES: Final = (
     "/var/lib/dpkg/status",
@@ -109,5 +109,4 @@ def _lines(*words: str) -> list[str]:
     """Return the output of a query. Its exit code is 1 if one of several paths has no package."""
     if shutil.which(words[0]) is None:
         return []
-    variables = {**os.environ, "LC_ALL": "C"}
-    return subprocess.run(words, capture_output=True, text=True, errors="replace", env=variables).stdout.splitlines()
+    return programs.run(words, variables={"LC_ALL": "C"}).stdout.splitlines()

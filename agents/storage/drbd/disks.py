@@ -12,7 +12,6 @@ import os
 import re
 import stat
 import struct
-import subprocess
 import time
 from contextlib import suppress
 from dataclasses import replace
@@ -20,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.linux import durable
+from agents.common.process import programs
 from agents.runner.host import StepError, run
 from agents.storage.drbd import mounts, records, settings
 from agents.storage.drbd.facts import MIB, Room, Volume, clearing
@@ -159,7 +159,7 @@ def remove(record: Record, *, with_disk: bool) -> None:
         run("drbdsetup", "down", volume.resource)
     durable.delete(records.resource_file(volume))
     if volume.room != Room.DEVICE:
-        subprocess.run(("systemctl", "stop", _unit(volume).name), capture_output=True, check=False)
+        programs.run(("systemctl", "stop", _unit(volume).name))
         durable.delete(_wanted(volume))
         durable.delete(_unit(volume))
     if volume.room == Room.FILE:

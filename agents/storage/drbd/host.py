@@ -9,7 +9,6 @@ import pwd
 import re
 import shutil
 import socket
-import subprocess
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -19,6 +18,7 @@ from typing import Final
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.known_agents import resource_of
 from agents.common.linux import mount_table
+from agents.common.process import programs
 from agents.runner.host import StepError, has_systemd, need, run
 from agents.storage.drbd import copying, disks, mounts, owners, ports, records, settings
 from agents.storage.drbd.facts import Folder, Host, Link, Order
@@ -100,7 +100,7 @@ def _problems() -> Iterator[str]:
     if not has_systemd():
         yield "systemd does not run on it"
         return
-    if subprocess.call(("systemd-detect-virt", "--container", "--quiet")) == 0:
+    if programs.run(("systemd-detect-virt", "--container", "--quiet")).returncode == 0:
         yield "it is a container, and DRBD needs a kernel of its own on each node; expected a machine, or --folder"
         return
     try:

@@ -12,7 +12,6 @@ import os
 import shlex
 import signal
 import stat
-import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -21,6 +20,7 @@ from typing import Final
 
 from agents.common.linux import mount_table
 from agents.common.linux.mount_table import unescaped
+from agents.common.process import programs
 
 GRACE_S: Final = 3
 """Time between the request to end and the kill."""
@@ -123,9 +123,7 @@ def _rows(file: Path) -> list[list[str]]:
 
 
 def _try(*command: str) -> str:
-    with suppress(OSError):
-        return subprocess.run(command, capture_output=True, check=False).stdout.decode(errors="replace")
-    return ""
+    return programs.try_output(command)
 
 
 def _holders(device: str, *, anywhere: bool) -> Iterator[Path]:

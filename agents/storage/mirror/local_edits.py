@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import subprocess
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -11,6 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
+from agents.common.process import programs
 from agents.storage.mirror import rules, tree
 from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.rules import Edit, Evidence, Kind, Notes, Row
@@ -86,6 +86,4 @@ def _has_started(units: tuple[str, ...], since_s: float, until_s: float) -> bool
     """Return whether systemd's journal has a start of one of these units between two times."""
     span = (f"--since=@{since_s:.6f}", f"--until=@{until_s:.6f}")
     command = ("journalctl", "--quiet", "--output=cat", *span, _UNIT_STARTED, *(f"UNIT={each}" for each in units))
-    with suppress(OSError, subprocess.TimeoutExpired):
-        return bool(units and subprocess.run(command, capture_output=True, timeout=JOURNAL_S, check=False).stdout)
-    return False
+    return bool(units and programs.try_output(command, limit_s=JOURNAL_S))

@@ -15,7 +15,6 @@ import errno
 import fcntl
 import os
 import shutil
-import subprocess
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -23,6 +22,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from agents.common.formats.mirror_attributes import printable
 from agents.common.linux.syscalls import by_library
+from agents.common.process import programs
 from agents.storage.mirror import embedded_databases, kept_files, trash, tree
 from agents.storage.mirror.kept_files import Item, Selection
 from agents.storage.mirror.scope import Scope, order_of, parent_of
@@ -60,8 +60,7 @@ class Here:
     def copy(self, chosen: Sequence[Item], into: str) -> str:
         names = b"".join(os.fsencode(each.path) + b"\0" for each in chosen)
         command = ("rsync", "-ldogtpAXRS", "--from0", "--files-from=-", "/", ".")
-        ended = subprocess.run(command, input=names, capture_output=True, cwd=into, check=False)
-        return ended.stderr.decode(errors="replace").partition("\n")[0]
+        return programs.run(command, text=names, cwd=into).stderr.partition("\n")[0]
 
     def release(self, done: Sequence[Item]) -> None:
         for item in done:

@@ -9,7 +9,6 @@ import select
 import socket
 import ssl
 import struct
-import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -19,6 +18,7 @@ from typing import Any, Final
 
 from agents.common.code_root import CODE_ROOT
 from agents.common.linux.syscalls import memory_file
+from agents.common.process import programs
 
 VERSION: Final = 1
 LEVEL: Final = 1
@@ -51,10 +51,11 @@ class Certificates:
             if (keys := self._key_file.read_bytes()) != self._keys:
                 # The libraries for certificates would double the memory of this process.
                 command = (sys.executable, "-m", "crm.config.credentials", str(self._key_file), "member", self._node)
-                made = subprocess.run(command, capture_output=True, cwd=CODE_ROOT, check=False)
+                made = programs.run(command, cwd=CODE_ROOT)
                 if made.returncode:
-                    raise OSError(f"no certificate: {made.stderr.decode(errors='replace').strip()}")
-                self._contexts, self._keys = {each: _context(made.stdout, each) for each in (True, False)}, keys
+                    raise OSError(f"no certificate: {made.stderr.strip()}")
+                self._contexts = {each: _context(made.stdout.encode(), each) for each in (True, False)}
+                self._keys = keys
             return self._contexts[server]
 
 
