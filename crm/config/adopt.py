@@ -1,6 +1,6 @@
 """Copy the timers, links and addresses from another node's vigil.toml, and keep everything else as it is written.
 
-The tables `[timers]`, `[[links]]` and `[[nodes]]` are the same on all nodes. They are copied as text, with their
+The tables `[timers]`, `[[links]]` and `[[nodes]]` are the same on all nodes. They are copied with their
 comments. Then the result is checked: it must have the other file's timers, links and nodes, and nothing else may have
 changed.
 """
@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from crm.config import document
 from crm.config.loading import loads
 from crm.config.model import Config
-from crm.config.places import table_lines
 from crm.config.problems import ConfigError, Problem
 
 TABLES = ("timers", "links", "nodes")
@@ -30,42 +30,15 @@ def adopt(text: str, given: str, where: str = "vigil.toml") -> str:
         raise ConfigError(where, [Problem(0, "nodes", text)])
     if before.timers == wanted.timers and before.links == wanted.links and before.nodes == wanted.nodes:
         return text
-    own, lines = blocks(text), text.splitlines()
-    first = min((start for start, _ in own), default=len(lines))
-    others = given.splitlines()
-    copied = "\n\n".join("\n".join(others[start:end]).rstrip() for start, end in blocks(given)).splitlines()
-    kept = [line for number, line in enumerate(lines) if number >= first and not _inside(number, own)]
-    while kept and not kept[0].strip():
-        kept.pop(0)
-    changed = "\n".join([*lines[:first], *copied, "", *kept]).rstrip("\n") + "\n"
-    try:
-        after = loads(changed, where)
-    except ConfigError:
-        after = before  # the edit broke the file, for example by repeating nodes that were written in one line
-    _compare(before, wanted, after, where)
+    own, others = document.parse(text), document.parse(given)
+    for name in TABLES:
+        if name in others:
+            document.put(own, name, others[name])
+        elif name in own:
+            document.remove(own, name)
+    changed = document.dump(own)
+    _compare(before, wanted, loads(changed, where), where)
     return changed
-
-
-def blocks(text: str, tables: tuple[str, ...] = TABLES) -> list[tuple[int, int]]:
-    """Return the first line of each of the tables, and the line after its last one. Lines count from 0.
-
-    Empty lines after a table belong to it. Comments above the next table belong to that one.
-    """
-    lines = text.splitlines()
-    starts = table_lines(text)
-    found = []
-    for place, (name, start) in enumerate(starts):
-        if name not in tables:
-            continue
-        end = starts[place + 1][1] if place + 1 < len(starts) else len(lines)
-        while place + 1 < len(starts) and lines[end - 1].lstrip().startswith("#"):
-            end -= 1
-        found.append((start, end))
-    return found
-
-
-def _inside(number: int, spans: list[tuple[int, int]]) -> bool:
-    return any(start <= number < end for start, end in spans)
 
 
 def _compare(before: Config, wanted: Config, after: Config, where: str) -> None:
@@ -76,8 +49,5 @@ def _compare(before: Config, wanted: Config, after: Config, where: str) -> None:
         before, timers=after.timers, links=after.links, nodes=after.nodes, quorum=after.quorum, watchdog=watchdog
     )
     if (after.timers, after.links, after.nodes) != (wanted.timers, wanted.links, wanted.nodes) or same != after:
-        text = (
-            "the timers, links or nodes are written in a way that cannot be changed table by table; "
-            "change the file by hand"
-        )
+        text = "the other timers, links or nodes would change further settings of this file; change the file by hand"
         raise ConfigError(where, [Problem(0, "", text)])

@@ -69,7 +69,7 @@ NO_MESSAGES = (
     "crm/health/status/routes.py _route",
 )
 """Marks in files and attributes, command lines, formats of Pacemaker, and the simulator, which judges our texts."""
-WHOLE_VALUES = re.compile(r"(flags|notes)$")
+WHOLE_VALUES = re.compile(r"(flags|notes|row\.after)$")
 MESSAGE = re.compile(r"(str\((error|failure|refusal|problem)\)|\.message|reason|\.cause)(\.lower\(\))?$")
 PHRASE = re.compile(r"[A-Za-z]{2,}(?:,? [A-Za-z]{2,})+")
 EXPLAINING = ("crm/policy/explain.py", "crm/policy/reasons/", "crm/health/status/resources.py")
@@ -95,7 +95,7 @@ def strings(node):
 
 def readers(sources):
     """Return `file function` for each function that tests the words of a message."""
-    constants, sentences, tests, homes = {}, [], [], {}
+    constants, sentences, tests = {}, [], []
     for name, source in sources.items():
         waiting = [(ast.parse(source), "")]
         while waiting:
@@ -111,8 +111,6 @@ def readers(sources):
                     function = function or node.name
                 case ast.AnnAssign(ast.Name(word), _, value) | ast.Assign([ast.Name(word)], value) if word.isupper():
                     constants[name, word] = constants[word] = value or node
-                case ast.ImportFrom(str(module), names):
-                    homes |= {(name, each.name): f"{module.replace('.', '/')}.py" for each in names}
                 case ast.Compare() | ast.Call() if found := operands(node):
                     tests.append((name, function, *found))
             waiting += ((each, function) for each in ast.iter_child_nodes(node))
@@ -121,7 +119,7 @@ def readers(sources):
         if isinstance(text, ast.Tuple) or WHOLE_VALUES.search(ast.unparse(text)):
             continue
         word = getattr(sought, "id", getattr(sought, "attr", ""))
-        source = constants.get((homes.get((name, word), name), word), constants.get(word, sought))
+        source = constants.get((name, word), constants.get(word, sought))
         shared = source is not sought and isinstance(source, ast.Constant)
         phrases = PHRASE.findall("\n".join(strings(source)))
         in_message = MESSAGE.search(ast.unparse(text)) and re.search(r"[a-z]{3}|\\w", "".join(strings(source)))

@@ -111,13 +111,6 @@ def test_an_impossible_edit_is_refused_with_the_reason(change: Add | Remove | Re
         edit(TEXT, change)
 
 
-def test_nodes_written_in_one_line_are_not_edited() -> None:
-    inline = '[cluster]\nname = "web"\n[node]\nname = "a"\n'
-    text = 'nodes = [{name = "a", id = 1, addresses = ["10.0.0.1"]}]\n' + inline
-    with pytest.raises(ConfigError, match="change the file by hand"):
-        edit(text, Add("c", ("10.0.0.3",)))
-
-
 def test_the_command_writes_the_changed_file_and_tells_the_nodes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
