@@ -22,4 +22,4 @@ Read `policy.schedule` first. docs/internals/architecture.md has the picture.
 
 import agents  # noqa: F401 - it keeps the former paths of this package's modules working
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"

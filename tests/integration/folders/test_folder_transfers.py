@@ -449,7 +449,8 @@ def test_a_mount_that_hides_the_files_deletes_none(nodes: Nodes) -> None:
 
 @pytest.mark.extended
 @pytest.mark.parametrize(
-    "commit", [pytest.param(each, marks=pytest.mark.needs(f"commit:{each}")) for each in ("a04808ec", "f46240c8")]
+    "commit",
+    [pytest.param(each, marks=pytest.mark.needs(f"commit:{each}")) for each in ("a04808ec", "f46240c8", "b0a18f53")],
 )
 @pytest.mark.parametrize("order", ["ab", "ba"])
 def test_earlier_nodes_upgrade_one_by_one_without_a_new_copy(tmp_path: Path, order: str, commit: str) -> None:

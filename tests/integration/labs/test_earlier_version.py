@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[3]
 STORED = Path(__file__).parents[1] / "support/earlier"
-RELEASES = ("b7690ce", "9a968e5", "ef6e803d", "bf580aa2", "a04808ec", "f46240c8")
+RELEASES = ("b7690ce", "9a968e5", "ef6e803d", "bf580aa2", "a04808ec", "f46240c8", "b0a18f53")
 MOVE_LIMIT_S = 10.0
 """A planned move takes about a second. Without an answer for so long, the service was lost and recovered."""
 
