@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.common.linux import mount_table
+from agents.common.linux import mount_table, writability
 
 LOW_SHARE: Final = 0.1
 LOW_BYTES: Final = 2 << 30
@@ -35,10 +35,13 @@ def is_full(free_bytes: int, size_bytes: int) -> bool:
     return free_bytes < min(FULL_BYTES, FULL_SHARE * size_bytes)
 
 
-def judge(point: str, disk: os.statvfs_result, *, warned: bool = False) -> HostProblem | None:
-    """Return the obstacle of the file system at a mount point. Some have no size, or do not count their files."""
+def judge(point: str, disk: os.statvfs_result, *, warned: bool = False, refuses: bool = False) -> HostProblem | None:
+    """Return the obstacle of the file system at a mount point. Some have no size, or do not count their files.
+
+    `refuses`: it takes no writes, whatever its flags say.
+    """
     free, size, slack = disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, RELIEF if warned else 1
-    if disk.f_flag & os.ST_RDONLY:
+    if refuses or disk.f_flag & os.ST_RDONLY:
         return HostProblem(
             Unmet.DISK_FULL, f"the disk of {point} is read-only", "the kernel says why", "dmesg", point, item=FAILED
         )
@@ -69,6 +72,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
         try:
             place, disk = Path(os.path.realpath(path)), os.statvfs(path)
             _ask_file_system(path)
+            refuses = writability.is_read_only(place if place.is_dir() else place.parent)
         except OSError as error:  # Other conditions say whether it has to exist.
             if error.errno in LOST:
                 cause = f"the disk of {path} is lost: {error.strerror}"
@@ -76,7 +80,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
             continue
         point = str(next(filter(os.path.ismount, (place, *place.parents)), "/"))
         if is_written or not disk.f_flag & os.ST_RDONLY or _was_writable(point):
-            found[point] = judge(point, disk, warned=point in warned)
+            found[point] = judge(point, disk, warned=point in warned, refuses=refuses)
     return list(filter(None, found.values()))
 
 

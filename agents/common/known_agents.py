@@ -11,6 +11,7 @@ Each agent in `agents/ocf/` needs a row. A test compares the rows with the agent
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -353,3 +354,8 @@ def peer_ports() -> list[range]:
 def resource_of(volume: str) -> str:
     """Return DRBD's name for a volume of `crm protect --data`."""
     return f"vigil-{volume}"
+
+
+def volume_of(resource: str) -> str:
+    """Return the name of the volume that one of DRBD's resources would be; "" if it can be none."""
+    return resource.removeprefix("vigil-") if re.fullmatch(r"vigil-\w[\w.-]{0,63}", resource, re.ASCII) else ""

@@ -14,6 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import writability
 from agents.keeper.files import entries
 
 INSIDE: Final = ".vigil-aside"
@@ -94,7 +95,7 @@ def free_bytes(place: Path) -> int:
 def disk_problem(place: Path) -> str:
     """Return why the file system of a folder takes no writes; empty if it does."""
     place = _existing(place)
-    if os.statvfs(place).f_flag & os.ST_RDONLY:
+    if writability.is_read_only(place):
         return os.strerror(errno.EROFS)
     return os.strerror(errno.ENOSPC) if is_full(place) else ""
 

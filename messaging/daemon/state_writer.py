@@ -9,6 +9,7 @@ from concurrent.futures import Future
 from functools import partial
 from pathlib import Path
 
+from agents.common.linux import writability
 from agents.common.process.disk_thread import DiskThread, when_done
 from messaging.daemon.persist import LastQuorumFile, StateStore
 from messaging.effects import Durable
@@ -84,11 +85,11 @@ class StateWriter:
             )
             return
         try:
-            room = os.statvfs(folder)
+            room, is_read_only = os.statvfs(folder), writability.is_read_only(folder, patience_s=0)
         except OSError as error:
             yield Risk(f"the state folder {folder} of this node cannot be read: {error.strerror}", "disk")
             return
-        if room.f_flag & os.ST_RDONLY:  # the kernel does this after an error of the disk
+        if is_read_only:  # the kernel does this after an error of the disk
             yield Risk(self.read_only_risk, "disk")
         elif room.f_bfree * room.f_frsize < LEAST_BYTES:
             yield Risk(f"the disk of this node is full: df -h {folder}", "disk")

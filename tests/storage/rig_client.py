@@ -22,8 +22,19 @@ class Client:
         self.rig = rig
         self.writes: list[recording.Write] = []
         self._connection: socket.socket | None = None
+        self._is_paused = False
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        self._is_paused = True
+        try:
+            yield
+        finally:
+            self._is_paused = False
 
     def write(self, key: str) -> str:
+        if self._is_paused:
+            raise ConnectionRefusedError
         try:
             self._connection = self._connection or self.rig.connect(ADDRESS, 7001, 10)
             self._connection.sendall(f" {key}\n".encode())

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import recording
 from rig import CLUSTER, NODES, REPLICATION, Rig, until
+from rig_image import call
 from rig_stages import joined, settle
 
 
@@ -46,3 +47,15 @@ def assert_kept(rig: Rig, node: str, file: str, writes: Sequence[recording.Write
 def assert_clean(rig: Rig, node: str, folder: str) -> None:
     """Check a mounted ext4. While it is frozen, its device is as after an unmount."""
     rig.run(node, f"fsfreeze -f {folder} && e2fsck -fn $(findmnt -vno SOURCE {folder}) && fsfreeze -u {folder}")
+
+
+def snapshot_disk(rig: Rig, node: str) -> None:
+    """Save the running node's own disk, on which the volume `rows` is a logical volume (`volume_service.on_lvm`)."""
+    rig.run(node, "dmsetup suspend --nolockfs /dev/own/vigil-rows-*")
+    call("cp", "--sparse=always", rig.folder / f"{node}.disk", rig.folder / f"{node}.snapshot")
+    rig.run(node, "dmsetup resume /dev/own/vigil-rows-*")
+
+
+def revert_disk(rig: Rig, node: str) -> None:
+    assert node not in rig.running()
+    call("cp", "--sparse=always", rig.folder / f"{node}.snapshot", rig.folder / f"{node}.disk")

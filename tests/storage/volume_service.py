@@ -34,6 +34,10 @@ def installed(rig: Rig) -> None:
     rig.each(INSTALL, nodes=rig.running())
 
 
+def on_lvm(rig: Rig) -> None:
+    rig.each("modprobe dm-mod && echo dm-mod > /etc/modules-load.d/dm.conf && vgcreate -q own /dev/vdb && sync")
+
+
 def protected(rig: Rig) -> None:
     rig.run("n1", SMALL)
 

@@ -8,6 +8,9 @@ records      what this node has made for each volume
 host         inspects this node
 ports        tries the replication port
 disks        makes and removes the disk below DRBD
+lineage      decides whether a copy that returns may have gone back in time; `arrival` collects its facts
+file_system  checks ext4, and tries a write
+local_disk   probes the disk below DRBD
 jobs         runs long work in the background, with its progress
 copying      copies and compares folders
 content      the layout of a volume, and the ways in and out of it

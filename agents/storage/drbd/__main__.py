@@ -12,7 +12,7 @@ from typing import Any, Final
 from agents.checks.step_program import serve
 from agents.common.linux import durable
 from agents.runner.host import StepError, run
-from agents.storage.drbd import content, disks, host, jobs, maintenance, mounts, ports, records, settings
+from agents.storage.drbd import arrival, content, disks, host, jobs, maintenance, mounts, ports, records, settings
 from agents.storage.drbd.facts import Order
 
 Answer = Mapping[str, Any] | None
@@ -99,11 +99,14 @@ _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "connect": maintenance.connect,
     "reconnect": maintenance.reconnect,
     "discard": lambda order: maintenance.reconnect(order, "--discard-my-data"),
+    "check_whole": arrival.check_whole,
+    "serve_alone": arrival.serve_alone,
     "destroy": partial(_unused, partial(_remove, with_disk=True)),
 }
 _JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
     "grow": maintenance.grow,
     "compare": maintenance.compare,
+    "fsck": maintenance.repair_file_system,
     "copy_in": partial(content.copy_in, last=False),
     "finish_in": partial(content.copy_in, last=True),
     "copy_out": partial(content.copy_out, last=False),

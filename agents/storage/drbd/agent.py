@@ -8,14 +8,14 @@ from pathlib import Path
 
 from agents.runner.host import StepError
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
-from agents.storage.drbd import content, facts, jobs, mounts, owners
+from agents.storage.drbd import content, facts, file_system, jobs, mounts, owners
 
 
 class Volume(Agent):
     """Mounts the folders of a service from a volume that `crm protect --data` has made.
 
     Files keep the names of their owners, also where these have other ids. What lies at a folder's place is renamed
-    before the mount. The stop ends all processes that still use the volume.
+    before the mount. A file system with errors is checked first. The stop ends all processes that still use the volume.
     """
 
     timeouts = {"start": 300, "stop": 300, "monitor": 60}  # noqa: RUF012 - the base class declares it
@@ -50,8 +50,8 @@ class Volume(Agent):
         root, folders = content.root_of(self.volume), shlex.split(self.folders)
         if missing := {str(root), *folders}.difference(mounts.points(self.device)):
             raise AgentFailure(f"{min(missing)} is not mounted")
-        if os.statvfs(root).f_flag & os.ST_RDONLY:
-            raise AgentFailure("the volume has become read-only; dmesg says why")
+        if refusal := file_system.refusal(self.volume, root):
+            raise AgentFailure(f"the file system of the volume takes no writes ({refusal}); dmesg says why")
         was_frozen = content.is_frozen(self.volume)  # `crm unprotect` may begin or end that meanwhile.
         for each in folders:
             if Path(each).stat().st_dev != root.stat().st_dev:
@@ -63,7 +63,7 @@ class Volume(Agent):
     def _mount(self) -> None:
         root, folders = content.root_of(self.volume), shlex.split(self.folders)
         root.mkdir(parents=True, exist_ok=True)
-        self.run("mount", "-t", "ext4", "-o", "errors=remount-ro", self.device, root)
+        self._mount_checked(root)
         seal = content.seal_of(self.volume)
         if lacking := [each for each in folders if each not in seal.get("folders", ())]:
             raise AgentFailure(f"the volume has no complete copy of {lacking[0]}")
@@ -77,3 +77,20 @@ class Volume(Agent):
             if kept := content.set_aside(Path(each), source):
                 self.log(f"what was in {each} is now in {kept}")
             self.run("mount", "--bind", source, each)
+
+    def _mount_checked(self, root: Path) -> None:
+        """Mount the file system, after a check if it has errors. Their mark may be in the journal until a mount."""
+        command = ("mount", "-t", "ext4", "-o", "errors=remount-ro", self.device, root)
+        if not file_system.has_errors(self.device):
+            self.run(*command, check=False)
+            if mounts.is_held(self.device) and not file_system.has_errors(self.device):
+                return
+            mounts.release(self.device, self.log)
+        try:
+            file_system.check(self.device)
+        except StepError as error:
+            text = f"its file system has errors that need a person:  crm data repair {self.volume}"
+            self.log(f"e2fsck: {error}", "ERROR")
+            raise AgentFailure(text) from None
+        self.log("the file system had errors, and e2fsck has repaired them", "WARNING")
+        self.run(*command)

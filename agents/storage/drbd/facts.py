@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from itertools import permutations
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 from agents.common.formats.step_values import UNIT_NAME, known
@@ -17,6 +17,8 @@ from agents.common.known_agents import resource_of
 
 HOME: Final = "/var/lib/vigil-volumes"
 """Has the records, and the files that serve as disks."""
+ARRIVALS: Final = Path("/run/vigil-volumes/arrivals")
+"""Has a file for each volume whose copy has not been judged since DRBD has started (`lineage`)."""
 MIB: Final = 1 << 20
 NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 DEVICE: Final = re.compile(r"/dev/[A-Za-z0-9_.:+=@/-]+")
@@ -210,6 +212,8 @@ class Gauge:
     """The free room in the volume group, or beside the file."""
     used_bytes: int = 0
     free_bytes: int = 0
+    is_damaged: bool = False
+    """ext4 has errors. Only the primary knows that."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Gauge:

@@ -15,7 +15,7 @@ from typing import Final
 
 from agents.common.linux.drbd_events import Events
 from agents.runner.host import StepError, run
-from agents.storage.drbd import content, disks, mounts, records
+from agents.storage.drbd import content, disks, file_system, mounts, records
 from agents.storage.drbd.facts import Gauge, Order, Room, Volume, with_metadata
 from agents.storage.drbd.jobs import Tell
 
@@ -29,6 +29,9 @@ def measure(name: str) -> Gauge:
         return Gauge()
     volume = record.volume
     found = Gauge(volume, _events(volume), disks.size_of(volume.disk), _device_bytes(volume), _spare_bytes(volume))
+    found = replace(
+        found, is_damaged=Events.of(volume.resource, found.events).is_primary and file_system.has_errors(volume.device)
+    )
     if str(root := content.root_of(name)) not in mounts.points(volume.device):
         return found
     with suppress(OSError):  # The file system may have failed.
@@ -80,11 +83,32 @@ def connect(order: Order) -> None:
 def reconnect(order: Order, *options: str) -> None:
     """Connect anew. DRBD then sends the blocks that are out of sync."""
     volume = records.need(order.name).volume
-    if _state(volume).is_primary:
+    if read_state(volume).is_primary:
         raise StepError(f"it serves the volume {order.name}, so it keeps its data")
     with suppress(StepError):  # DRBD may have given up the connection.
         run("drbdadm", "disconnect", volume.resource)
     run("drbdadm", "connect", *options, volume.resource)
+
+
+def fetch_differences(order: Order) -> None:
+    """Get the primary's blocks where a comparison has found other ones. Raise StepError if DRBD does not go on."""
+    volume = records.need(order.name).volume
+    reconnect(order)
+    deadline = time.monotonic() + disks.CONNECT_S
+    while not (state := read_state(volume)).is_in_step or state.out_of_sync_bytes:
+        if state.of_peer("replication").endswith(("SyncTarget", "SyncT")):
+            deadline = time.monotonic() + disks.CONNECT_S
+        if time.monotonic() > deadline:
+            raise StepError("DRBD does not fetch the blocks that differ; dmesg says why")
+        time.sleep(_LOOK_AGAIN_S)
+
+
+def repair_file_system(order: Order, _: Tell) -> None:
+    """Make each repair that e2fsck proposes. A person has agreed, and the cluster keeps the volume unmounted."""
+    volume = records.need(order.name).volume
+    if mounts.is_held(volume.device):
+        raise StepError(f"the volume {order.name} is still mounted")
+    file_system.check(volume.device, at_any_cost=True)
 
 
 def _events(volume: Volume) -> str:
@@ -93,19 +117,19 @@ def _events(volume: Volume) -> str:
     return ""
 
 
-def _state(volume: Volume) -> Events:
+def read_state(volume: Volume) -> Events:
     return Events.of(volume.resource, _events(volume))
 
 
 def _flow(volume: Volume) -> str:
-    return _state(volume).of_peer("replication")
+    return read_state(volume).of_peer("replication")
 
 
 def _compared_percent(volume: Volume) -> float:
     """DRBD 9 has it in its events, and DRBD 8.4 in /proc."""
     own = re.search(rf"(?ms)^ *{volume.minor}: .*?(?=^ *\d+: |\Z)", Path("/proc/drbd").read_text(encoding="ascii"))
     if own is None:
-        return float(_state(volume).of_peer("done") or 0)
+        return float(read_state(volume).of_peer("done") or 0)
     found = re.search(r"verified: *([\d.]+)", own[0])
     return float(found[1]) if found else 0
 

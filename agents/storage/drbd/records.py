@@ -70,7 +70,17 @@ def save(record: Record) -> None:
 
 
 def drop(name: str) -> None:
-    durable.delete(HOME / f"{name}.json")
+    for file in (arrival_file(name), notes_file(name), HOME / f"{name}.json"):
+        durable.delete(file)
+
+
+def notes_file(name: str) -> Path:
+    """Return the file with what this node knows of the two copies (`lineage`)."""
+    return HOME / f"{name}.lineage"
+
+
+def arrival_file(name: str) -> Path:
+    return facts.ARRIVALS / name
 
 
 def resource_file(volume: Volume) -> Path:

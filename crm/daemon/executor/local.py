@@ -55,6 +55,15 @@ class Connections(Protocol):
         """Note that a connection will be stopped. The stop itself may have to wait for an earlier operation."""
 
 
+class Guard(Protocol):
+    """Does work of its own around the operations of some resources."""
+
+    async def before(self, operation: Operation) -> str:
+        """Return why an operation must not run; "" if it may."""
+
+    async def after(self, operation: Operation, ok: bool) -> None: ...
+
+
 @dataclass(frozen=True, slots=True)
 class ExecutorHost:
     """What the executor needs of its machine. The defaults are those of a remote node."""
@@ -85,6 +94,7 @@ class LocalExecutor:
         self.runner = runner
         self.listeners: list[Callable[[Operation, OperationResult], None]] = []
         """Callbacks that get every operation and its result, with the agent's output."""
+        self.guard: Guard | None = None
         self._host = host
         self._files = StateFiles(run_dir / "executor", boot)
         self._descriptions = Descriptions(self.runner)
@@ -228,9 +238,13 @@ class LocalExecutor:
             elif await self._lacks_storage(operation):
                 reason = "this node is cut off from its storage, and has to be unfenced first"
                 result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, reason)
+            elif self.guard is not None and (refusal := await self.guard.before(operation)):
+                result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, clean_reason(refusal))
             else:
                 result = await (self._upkeep.run if self._upkeep else self._prepared)(operation)
                 result = self._with_advice(operation, result)
+                if self.guard is not None:
+                    await self.guard.after(operation, result.ok)
         except Exception as error:  # It must not end the crm, and with it all other resources.
             _log.exception("internal error in %s of %s", operation.action, operation.resource)
             result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")

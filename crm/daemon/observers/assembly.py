@@ -31,6 +31,7 @@ from crm.daemon.observers.health_alerts import HealthAlerts
 from crm.daemon.observers.metrics import Collector, Server
 from crm.daemon.observers.node_health import NodeHealth
 from crm.daemon.observers.node_tests import NodeTests
+from crm.daemon.observers.volume_guard import VolumeGuard
 from crm.daemon.observers.window_checks import WindowChecks
 
 MAX_RECORDS: Final = 5000
@@ -65,7 +66,8 @@ class Observers:
         self._recalling: asyncio.Task[None] | None = None
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
-        self._drbd = DrbdWatch(node)
+        self._volumes = node.executing.guard = VolumeGuard(node)
+        self._drbd = DrbdWatch(node, self._volumes.on_copy)
         node.journal.listeners.append(self._drbd.on_record)
         node.executing.listeners.append(self._drbd.on_result)
         node.api.method("events.query", self.events_query)
@@ -91,6 +93,7 @@ class Observers:
             await self._server.close()
         await self._window_checks.close()
         await self._drbd.close()
+        await self._volumes.close()
         await self._health.close()
         await self.alerting.close()
         await self.log.close()

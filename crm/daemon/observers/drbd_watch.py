@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import shlex
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from agents.common.formats import replication_lag
@@ -37,8 +37,10 @@ _KERNEL_LOG: Final = (
 
 
 class DrbdWatch:
-    def __init__(self, node: Node) -> None:
-        self._node = node
+    """`on_copy` gets each answer, with the id of the primitive and DRBD's name for it."""
+
+    def __init__(self, node: Node, on_copy: Callable[[str, str, Copy | None], None]) -> None:
+        self._node, self._on_copy = node, on_copy
         self._tasks = Tasks(node.broken)
         self._due = asyncio.Event()
 
@@ -62,6 +64,7 @@ class DrbdWatch:
             watched.update(devices)
             for resource in sorted(watched):
                 copy = await _ask(devices[resource]) if devices.get(resource) else None
+                self._on_copy(resource, devices.get(resource, ""), copy)
                 if await self._publish(resource, copy) and resource not in devices:
                     watched.remove(resource)
             with contextlib.suppress(TimeoutError):

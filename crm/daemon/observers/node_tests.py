@@ -22,8 +22,9 @@ from pathlib import Path, PurePath
 from typing import Any, Final, TypeVar
 
 from agents.checks.disk_space import LOST
-from agents.common.linux import mount_table
+from agents.common.linux import mount_table, writability
 from agents.common.linux.mount_table import Mount
+from agents.storage.drbd import local_disk
 from crm.cib.records.node_faults import Kind
 from crm.daemon.base.own_thread import in_own_thread
 from crm.health.node_health.requirements import Requirement
@@ -31,10 +32,6 @@ from crm.health.node_health.tracker import Outcome, Result, Target
 from messaging.links.interface_probe import InterfaceProbe, Reach, interface_for
 from messaging.links.witness_probe import kernel_tables
 
-BLOCK: Final = bytes(4096)
-"""What one probe writes to a disk."""
-NAME: Final = ".vigil-probe"
-"""The file on a local file system that has no files without a name. It is deleted at once."""
 _REMOTE: Final = ("nfs", "cifs", "smb", "fuse", "ceph", "9p", "virtiofs", "autofs")
 _EXHAUSTED: Final = (errno.EAGAIN, errno.ENOMEM, errno.ENFILE)
 _DAMAGED: Final = (*LOST, errno.EUCLEAN, errno.EBADMSG)
@@ -87,6 +84,7 @@ class NodeTests:
         self._mounts: dict[str, Mount] = {}
         self._counters: dict[str, Path] = {}
         self._written: set[str] = set()
+        self._below_volumes: set[str] = set()
 
     @staticmethod
     async def beside(work: Callable[[], _Value]) -> _Value:
@@ -145,10 +143,14 @@ class NodeTests:
     # --- disks -------------------------------------------------------------------------------------------------------
 
     def _disks(self, mounted: Collection[str], requirements: Collection[Requirement]) -> dict[Requirement, str | None]:
-        """Return one mount point for each file system, although it may be mounted in several places."""
+        """Return one mount point for each file system, although it may be mounted in several places.
+
+        A volume gets the device below DRBD instead.
+        """
         mounts, moving = mount_table.read(), {*mounted, *map(os.path.realpath, mounted)}
         on: dict[Requirement, Mount | None] = {}
-        for each in requirements:
+        below = {each: local_disk.find(each.volume) for each in requirements if each.volume}
+        for each in (each for each in requirements if not each.volume):
             real = os.path.realpath(each.place)
             moves = any(PurePath(path).is_relative_to(point) for path in (each.place, real) for point in moving)
             on[each] = None if moves else mount_table.of(mounts, real)
@@ -157,11 +159,16 @@ class NodeTests:
             chosen.setdefault(mount.device, mount)
         self._mounts = self._mounts | {each.point: each for each in chosen.values()}
         self._counters = {each.point: _counters_of(each) for each in chosen.values()}
-        return {each: mount and chosen[mount.device].point for each, mount in on.items()}
+        self._counters |= {disk: local_disk.statistics(disk) for disk in below.values() if disk}
+        self._below_volumes.update(filter(None, below.values()))
+        return below | {each: mount and chosen[mount.device].point for each, mount in on.items()}
 
     def _write(self, point: str) -> Outcome:
         try:
-            _write_block(self._mounts[point])
+            if point in self._below_volumes:
+                local_disk.probe(point)
+            else:
+                _write_block(self._mounts[point])
         except OSError as error:
             if error.errno == errno.EROFS and point in self._written:
                 return Outcome(Result.FAILED, f"the disk of {point} has become read-only")
@@ -194,21 +201,7 @@ def _write_block(mount: Mount) -> None:
     if mount.kind.startswith(_REMOTE):  # Other machines would see a file. This question reaches the server, too.
         os.statvfs(mount.point)
         return
-    try:
-        descriptor = os.open(mount.point, os.O_TMPFILE | os.O_WRONLY, 0o600)
-    except OSError as error:
-        if error.errno != errno.EOPNOTSUPP:
-            raise
-        name = Path(mount.point, NAME)
-        name.unlink(missing_ok=True)
-        descriptor = os.open(name, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
-        with suppress(OSError):
-            name.unlink()
-    try:
-        os.write(descriptor, BLOCK)
-        os.fdatasync(descriptor)
-    finally:
-        os.close(descriptor)
+    writability.write_block(Path(mount.point))
 
 
 def _start(_: str) -> Outcome:

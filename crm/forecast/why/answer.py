@@ -28,7 +28,7 @@ from crm.forecast.why.origin import origins
 from crm.forecast.why.proposals import Way, assumptions, by_hand, changed, runs_at, ways_out
 from crm.forecast.why.repairs import broken, repairs
 from crm.health.remedy import Layout, Step
-from crm.health.status import folders, spare, unfit, waiting
+from crm.health.status import folders, last_node, spare, unfit, waiting
 from crm.health.status.copies import bans
 from crm.health.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING
 from crm.health.status.steps import decide_again
@@ -76,11 +76,13 @@ class Answer:
     """Repairs for which the cluster has no command."""
     runs: bool = False
     """Whether the resource already runs, and the answer is about its promotion."""
+    first: tuple[str, ...] = ()
+    """The way out of an outage that only a person can end. It must not stand below a long explanation."""
 
     def lines(self) -> list[str]:
         """Return the answer as text."""
         # A repair comes before the command that needs it.
-        found = [*(f"{each.text}." for each in self.waiting), *map(once, self.facts), *self.hints]
+        found = [*self.first, *(f"{each.text}." for each in self.waiting), *map(once, self.facts), *self.hints]
         where = f" on {self.node}" if self.node is not None else ""
         aim = "be promoted" if self.runs else "run"
         if self.ways is None and not self.hints:
@@ -179,7 +181,20 @@ def answer(
     given = _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
     faults = (Step(each.cause) for each in unfit.of_service(found.state, found.rsc))
     hints = (*faults, *needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints)
-    return replace(given, facts=(*given.facts, *_fenced(question, found)), hints=hints)
+    return replace(
+        given, facts=(*given.facts, *_fenced(question, found)), hints=hints, first=tuple(_last_copy(question, found))
+    )
+
+
+def _last_copy(question: _Question, found: _Explained) -> Iterator[str]:
+    """Yield how the last copy of a volume can serve, if the resource depends on one."""
+    numbers = related(found.state.cib)
+    for data in copies.read(found.state):
+        if numbers.get(data.clone.id) == numbers.get(found.rsc.outermost.id) and (
+            step := last_node.way_out(data, question.about)
+        ):
+            yield f"{found.rsc.outermost.id} waits, because a node that is absent may have newer data."
+            yield step
 
 
 def _fenced(question: _Question, found: _Explained) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """Derives what the resources require of a member, from the configuration alone.
 
 A file system that the cluster mounts is no requirement. A spare cannot prove it, and a probe would hinder its unmount.
+But a volume of `crm protect --data` lies on a disk of each node, and that disk is a requirement.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 class Requirement(NamedTuple):
     """What one top-level resource needs. `place`: an address or a path. `nic`: the interface, if a person has named it.
 
-    `holds`: the resource has its data or its address there.
+    `holds`: the resource has its data or its address there. `volume`: it needs the disk below that volume.
     """
 
     kind: Kind
@@ -35,6 +36,7 @@ class Requirement(NamedTuple):
     place: str = ""
     nic: str = ""
     holds: bool = True
+    volume: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +88,8 @@ def of(document: _Element, node: str, system_folder: str) -> Requirements:
     for each in settled:
         folders = each.claimed(Claim.DATA_FOLDER, Claim.MIRRORED_FOLDER)
         found += (Requirement(Kind.DISK, each.top, path) for path in folders if path.startswith("/"))
+    for each in (each for each in primitives if each.row is known_agents.VOLUME):
+        found.append(Requirement(Kind.DISK, each.top, volume=each.parameters.get("volume", "")))
     found += (Requirement(Kind.PROCESS, each.top, holds=False) for each in primitives)
     programs = frozenset(each.top for each in primitives if each.row.holds_data)
     found += (Requirement(Kind.DISK, each, system_folder, holds=False) for each in sorted(programs & leaving))

@@ -20,6 +20,7 @@ from crm.health.status.keepers import warnings
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, keepers, records
 from crm.policy.replicas.copies import Copies
+from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.drbd_states import State
 
 _GUIDE: Final = "crm help guide/replication"
@@ -57,6 +58,9 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
 def bans(data: Copies) -> Iterator[Finding]:
     """Yield an explanation of each constraint that DRBD's handler has set, with the safe way to its end."""
     for ban in data.bans:
+        if ban.is_doubt:
+            yield from _doubt(data, ban)
+            continue
         runs = any(node.name in ban.current for node in data.running)
         repair = (
             "Repair the replication link, if drbdadm status shows no resync" if runs else f"Bring {ban.holders} back"
@@ -69,6 +73,16 @@ def bans(data: Copies) -> Iterator[Finding]:
             repair = "Resolve the split brain, as crm status describes"
         remedy = Step(f"{repair}. DRBD removes the constraint by itself when all nodes have the data.")
         yield finding(data, Code.REPLICA_BANNED, str(ban), remedy)
+
+
+def _doubt(data: Copies, ban: DrbdBan) -> Iterator[Finding]:
+    """Yield the finding of a copy that waits for its comparison, unless a ban of DRBD says more."""
+    if all(data.ban_of(node) is ban for node in data.state.nodes if node.name in ban.banned):
+        waiting = Step(
+            "The cluster compares both copies while the other node serves. To follow that",
+            f"crm data status {data.volume}",
+        )
+        yield finding(data, Code.REPLICA_BANNED, str(ban), waiting)
 
 
 def _split(data: Copies) -> list[str]:

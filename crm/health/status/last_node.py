@@ -11,7 +11,7 @@ from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy, Step
 from crm.health.status.copy_findings import finding
-from crm.policy.model import ClusterState
+from crm.policy.model import ClusterState, Node
 from crm.policy.reasons.words import listed
 from crm.policy.replicas import copies, records
 from crm.policy.replicas.copies import Copies
@@ -30,8 +30,34 @@ def absent(state: ClusterState, about: Mapping[str, Any]) -> list[str]:
 
 
 def recorded(state: ClusterState) -> list[Copies]:
-    """Return the databases and folders whose keepers wait for a person if the newest copy may be absent."""
-    return [data for data in copies.read(state) if data.agent in (*records.KEEPERS, records.FOLDERS)]
+    """Return the databases, folders and volumes that wait for a person if the newest copy may be absent."""
+    return [data for data in copies.read(state) if data.agent in (*records.KEEPERS, records.FOLDERS) or data.volume]
+
+
+def waiting_copy(data: Copies) -> Node | None:
+    """Return the node with the only copy of a volume that is there, if that may not serve unasked."""
+    if not data.volume or data.primaries or len(data.running) != 1:
+        return None
+    (node,) = data.running
+    return node if data.ban_of(node) or (data.score(node) or 0) <= 0 else None
+
+
+def way_out(data: Copies, about: Mapping[str, Any]) -> Step | None:
+    """Return how a person lets the last copy of a volume serve, if no other node is there to have a newer one."""
+    away = [node.name for node in data.state.nodes if not node.online and not node.is_remote]
+    if not data.volume or data.primaries or not away or about.get("own_network"):
+        return None
+    alone, node = absent(data.state, about), waiting_copy(data)
+    if node is None and not (alone and not data.state.quorate):
+        return None
+    command = COMMAND if alone or node is None else f"crm data keep {data.volume} {node.name}"
+    return Step(
+        "one command serves the copy that is left. It first says what may be lost", command, condition=_if_off(away)
+    )
+
+
+def _if_off(away: Sequence[str]) -> str:
+    return f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
 
 
 def advised(
@@ -42,13 +68,18 @@ def advised(
     away = [] if about.get("own_network") else absent(state, about)
     for each in (*found, *(_waiting_databases(state) if away and quorate else ())):
         if away and (each.code is Code.NO_QUORUM or each.condition == _NO_SOURCE):
-            condition = f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
             step = Step(
-                "one command starts all services here. It first says what they may lose", COMMAND, condition=condition
+                "one command starts all services here. It first says what they may lose",
+                COMMAND,
+                condition=_if_off(away),
             )
             yield replace(each, remedy=Remedy(each.remedy, step))
         else:
             yield each
+    for data in recorded(state) if quorate else ():
+        if (node := waiting_copy(data)) and (way := way_out(data, about)):
+            reason = f"no copy may serve: that of {node.name} may lack the last writes of the other node"
+            yield finding(data, Code.REPLICA_BEHIND, reason, Remedy(Step("Bring the other node back."), way))
 
 
 def _waiting_databases(state: ClusterState) -> Iterator[Finding]:

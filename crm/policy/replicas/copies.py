@@ -90,7 +90,8 @@ class Copies:
         return [ban for ban in drbd_bans.read(self.state) if ban.resource == self.clone.id]
 
     def ban_of(self, node: Node) -> DrbdBan | None:
-        return next((ban for ban in self.bans if node.name in ban.banned), None)
+        """Return the ban that says most about a copy."""
+        return min((ban for ban in self.bans if node.name in ban.banned), key=lambda ban: ban.is_doubt, default=None)
 
     def score(self, node: Node) -> int | None:
         """Return the promotion score that the agent has given to a node."""
@@ -101,7 +102,7 @@ class Copies:
     def on(self, node: Node) -> Reading:
         """Return what is known of the copy on a node that is not the primary."""
         if (ban := self.ban_of(node)) is not None:
-            return Reading(Progress.BEHIND, f"lacks writes that {ban.holders} has, so DRBD has set {ban.id}")
+            return Reading(Progress.BEHIND, ban.state)
         if node not in self.running and self.primaries:
             return Reading(Progress.BEHIND, f"does not run {self.name}, and gets no changes")
         if self.agent in records.KEEPERS:

@@ -58,6 +58,7 @@ class Copy:
     state: State
     primary: bool
     lag_bytes: int
+    follows_primary: bool = False
 
 
 def read(name: str, events: str, settings: str, kernel_log: str = "") -> Copy | None:
@@ -92,7 +93,7 @@ def read(name: str, events: str, settings: str, kernel_log: str = "") -> Copy | 
     else:
         state = _of_healthy_copy(devices, peers, settings)
     known = len(peers) == 1 and (primary or state in (State.RESYNC, State.DIFFERS))
-    return Copy(state, primary, lag_bytes if known else 0)
+    return Copy(state, primary, lag_bytes if known else 0, found.is_peer_primary)
 
 
 def _of_healthy_copy(devices: list[dict[str, str]], peers: list[dict[str, str]], settings: str) -> State:

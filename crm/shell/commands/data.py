@@ -70,7 +70,7 @@ def compare(context: typer.Context, service: Service, as_json: AsJson = False) -
 
 @app.command()
 def repair(context: typer.Context, service: Service, as_json: AsJson = False) -> None:
-    """Connect both copies again, and send the spare the blocks that differ."""
+    """Connect both copies again and make them equal, or repair a damaged file system."""
     carry_out(Dialog(shell_of(context)), partial(maintenance.repair, name=service), as_json=as_json)
 
 
@@ -81,7 +81,7 @@ def keep(
     node: Annotated[str, typer.Argument(metavar="NODE", help="The node whose data count.")],
     as_json: AsJson = False,
 ) -> None:
-    """End a split brain. The other node loses its changes."""
+    """Choose the copy that counts, after a split brain or the loss of a node. The other one loses its changes."""
     carry_out(Dialog(shell_of(context)), partial(maintenance.keep, name=service, node=node), as_json=as_json)
 
 

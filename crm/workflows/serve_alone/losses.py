@@ -68,6 +68,8 @@ def _of_data(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
     here, away = about["node"], listed(last_node.absent(data.state, about))
     if any(node.name == here for node in data.primaries):
         return Loss(service, f"serves on {here} already")
+    if data.volume:
+        return _of_volume(service, data, about)
     if data.agent not in (*records.KEEPERS, records.FOLDERS):
         text = f"may lose what {away} wrote without {here}. Its agent decides whether it starts, and is not overruled"
         return Loss(service, text)
@@ -85,6 +87,19 @@ def _of_data(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
         return Loss(service, f"may lose {later}. Until then {here} had every committed row", data.name)
     text = f"may lose {later}, and the last ones before that. Until then {here} was following {record.primary}"
     return Loss(service, text, data.name, was_behind=bool(record.slack))
+
+
+def _of_volume(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
+    here, away = about["node"], listed(last_node.absent(data.state, about))
+    later = f"all that {away} wrote {_last_seen(data, about)}"
+    ban = data.ban_of(data.state.nodes_by_name[here.lower()])
+    if ban is None:
+        return Loss(service, f"may lose {later}. Until then DRBD knew of no write that {here} lacks", data.name)
+    if ban.is_doubt:
+        text = f"may lose {later}. If {here} was restored from a snapshot, it may also have damaged files"
+    else:
+        text = f"loses {later}, and perhaps older writes: {here} was not connected to {ban.holders}"
+    return Loss(service, text, data.name, was_behind=True)
 
 
 def _last_seen(data: Copies, about: Mapping[str, Any]) -> str:

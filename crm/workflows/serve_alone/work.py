@@ -36,6 +36,8 @@ from crm.policy.replicas import records
 from crm.policy.replicas.copies import Copies
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import nodes
+from crm.workflows.protect.data import rescue
+from crm.workflows.protect.data import resources as volumes
 from crm.workflows.protect.folders import adopt
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.service import services
@@ -77,15 +79,20 @@ def plan(target: Target, configuration: Configuration, limit_s: float = LIMIT_S)
         f"{here} goes on without {listed(away)}.",
         *_newest_state(about),
         *(f"  {each.service} {each.text}." for each in found),
-        *(("A node that returns later keeps such data aside, and copies those of this one.",) * _has_data(found)),
+        *(
+            ("A node that returns later keeps such data aside, and copies those of this one.",)
+            * _has_data(state, found)
+        ),
+        *((rescue.ON_RETURN,) * any(_copies(state, each.data).volume for each in found if each.data)),
         f"DANGER: if {listed(away)} still {runs}, two nodes write the same data. {MAKE_SURE}",
     )
     question = f"{verb} {listed(away)} certainly off, and shall {here} serve alone, with these losses?"
     return Work(here, last_node.COMMAND, steps, (question,), tuple(actions), proof=course.prove)
 
 
-def _has_data(found: Sequence[Loss]) -> bool:
-    return any(each.data for each in found)
+def _has_data(state: ClusterState, found: Sequence[Loss]) -> bool:
+    """Return whether a keeper looks after some of the data."""
+    return any(not _copies(state, each.data).volume for each in found if each.data)
 
 
 def _newest_state(about: Mapping[str, Any]) -> Iterator[str]:
@@ -184,6 +191,9 @@ class _Course:
 
     def choose(self, loss: Loss, run: Run) -> None:
         """Make the copy here the primary, unless it becomes that by itself. A failure spares the other services."""
+        if _copies(state_of(run.target), loss.data).volume:
+            self._choose_volume(loss, run)
+            return
         condition = self._await_keeper(loss, run)
         data = _copies(self._look(run.target)[0], loss.data)
         if data.primaries:
@@ -203,6 +213,20 @@ class _Course:
             self.failures.append(f"{loss.service}: {error}")
         else:
             self.told.append(f"{loss.service} goes on with the {'files' if is_mirror else 'rows'} of {self.here}.")
+
+    def _choose_volume(self, loss: Loss, run: Run) -> None:
+        lifecycle.idle_by(run.target, time.monotonic() + self.limit_s)
+        state = self._look(run.target)[0]
+        if _copies(state, loss.data).primaries:
+            self.told.append(f"The cluster has promoted the copy of {loss.service} on {self.here} by itself.")
+            return
+        run.tell(f"Choosing the copy of {loss.service} on {self.here}.")
+        try:
+            rescue.serve_alone(run, volumes.named(state.cib, loss.service), self.here)
+        except (ApiError, WizardError) as error:
+            self.failures.append(f"{loss.service}: {error}")
+        else:
+            self.told.append(f"{loss.service} goes on with the volume of {self.here}. {rescue.ON_RETURN}")
 
     def _await_keeper(self, loss: Loss, run: Run) -> str:
         """Return the condition of the copy once it is final. It is empty if the cluster does not start the keeper."""

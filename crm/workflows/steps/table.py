@@ -57,6 +57,12 @@ GUEST: Final = Program("agents.services.guests", "guest.step", orders.of_guest, 
 FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect", orders.of_folders)
 LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine", orders.of_ledger, orders.ledger_job)
 VOLUME: Final = Program("agents.storage.drbd", "volume.step", orders.of_volume, orders.volume_job)
+ARRIVAL: Final = Program("agents.storage.drbd.arrival", "volume.arrival")
+ARRIVAL_STEPS: Final = {
+    **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer")},
+    "prove": Step(ARRIVAL, "prove", 30 * DAY_S),
+}
+"""The daemons run these by themselves, and no client can ask for them."""
 FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step", orders.of_fencing, orders.fencing_job)
 DATABASE: Final = Program("agents.databases.setup", "database.step", arguments=("service",))
 FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
@@ -101,6 +107,9 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(VOLUME, "connect", HOUR_S, "let the volume {name} connect on {node}"),
         Step(VOLUME, "reconnect", HOUR_S, "let the volume {name} connect anew on {node}"),
         Step(VOLUME, "discard", HOUR_S, "gave up the changes of {node} to the volume {name} after a split brain"),
+        Step(VOLUME, "check_whole", HOUR_S, "checked that the copy of the volume {name} on {node} is whole"),
+        Step(VOLUME, "serve_alone", HOUR_S, "let the copy of the volume {name} on {node} serve alone"),
+        Step(VOLUME, "fsck", HOUR_S, "began to repair the file system of the volume {name} on {node}"),
         Step(VOLUME, "drop_disk", HOUR_S, "gave up the disk of the volume {name} on {node}"),
         Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer on {node}"),
         Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),

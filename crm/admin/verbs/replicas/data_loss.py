@@ -103,7 +103,11 @@ def unprotected(base: _Element, root: _Element) -> str:
     after = state_in(root)
     return " ".join(
         f"{ban}. Without this constraint the old data can be promoted, and these writes are lost then. "
-        f"DRBD removes it by itself after the resync."
+        + (
+            "The cluster removes it after the comparison."
+            if ban.is_doubt
+            else "DRBD removes it by itself after the resync."
+        )
         for data in replicated(base)
         for ban in data.bans
         if _promotable_on(after, _device(data.state, data.instances[0])).intersection(ban.banned)

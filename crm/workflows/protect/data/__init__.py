@@ -10,5 +10,6 @@ adopt           plans `crm protect`
 adding          plans it for further folders
 release         plans `crm unprotect`
 maintenance     plans `crm data grow`, `compare`, `repair` and `keep`
+rescue          plans the ways back from the loss of a node, and from a damaged file system
 replacing       plans `crm data replace`
 """

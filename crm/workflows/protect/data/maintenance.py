@@ -19,11 +19,12 @@ from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import state_in, state_of
 from crm.admin.verbs.target import edit
 from crm.api.node_names import spelled
-from crm.policy.replicas import copies, drbd_states
+from crm.policy.replicas import copies, drbd_bans, drbd_states
+from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.drbd_states import Copy, State
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import problems as obstacles
-from crm.workflows.protect.data import choices, moving, nodes, request, resources
+from crm.workflows.protect.data import choices, moving, nodes, request, rescue, resources
 from crm.workflows.protect.data.resources import Parts
 from crm.workflows.protect.service import Phase
 from crm.workflows.protect.work import refusal
@@ -80,6 +81,13 @@ class Pair:
         noted = any(data.drbd_state(node) == State.SPLIT_BRAIN for data in own for node in data.running)
         return noted and all(copy is None or copy.state in _APART for copy in map(self.copy, self.gauges))
 
+    @property
+    def bans(self) -> list[DrbdBan]:
+        return [ban for ban in drbd_bans.read(self.state) if ban.resource == self.parts.clone]
+
+    def doubt_of(self, node: str) -> DrbdBan | None:
+        return next((ban for ban in self.bans if ban.is_doubt and node in ban.banned), None)
+
     def other(self, node: str) -> str:
         return next(each for each in self.parts.nodes if each != node)
 
@@ -93,6 +101,8 @@ class Pair:
             return "does not run DRBD" if self.gauges[node].volume else "has no part of the volume"
         if copy.primary and copy.state in (State.DISCONNECTED, State.STANDALONE) and not self.is_split:
             return "serves without a connection to its peer"
+        if copy.state == State.SYNCHRONOUS and (doubt := self.doubt_of(node)):
+            return doubt.state
         return _text(copy, State.SPLIT_BRAIN if self.is_split else copy.state)
 
     def member(self, name: str) -> str:
@@ -115,7 +125,11 @@ class Pair:
                 yield f"{node} {self.text(node)}, and both nodes are needed; see:  crm why {self.parts.clone}"
 
     def need_equal(self) -> None:
-        behind = (node for node in self.gauges if (copy := self.copy(node)) and copy.state != State.SYNCHRONOUS)
+        behind = (
+            node
+            for node in self.gauges
+            if ((copy := self.copy(node)) and copy.state != State.SYNCHRONOUS) or self.doubt_of(node)
+        )
         if problems := list(self.absent()) or [f"{node} {self.text(node)}; see:  crm status" for node in behind]:
             raise self.refusal(*problems)
 
@@ -215,6 +229,10 @@ def compare(target: Target, configuration: Configuration, name: str) -> Work:
 
 def repair(target: Target, configuration: Configuration, name: str) -> Work:
     pair = Pair.named(target, configuration.base, name)
+    if (home := pair.primary) and (
+        pair.gauges[home].is_damaged or resources.is_unmounted(configuration.base, pair.parts.name)
+    ):
+        return rescue.plan_repair(pair.parts, home, pair.gauges[home])
     if problems := list(pair.absent()):
         raise pair.refusal(*problems)
     if pair.is_split:
@@ -234,12 +252,14 @@ def repair(target: Target, configuration: Configuration, name: str) -> Work:
 
 
 def keep(target: Target, configuration: Configuration, name: str, node: str) -> Work:
-    """End a split brain. The other node gives up its changes."""
+    """Choose the copy that counts: after a split brain, or when the other node is gone."""
     pair = Pair.named(target, configuration.base, name)
     parts, kept = pair.parts, pair.member(node)
     loser, line = pair.other(kept), pair.line("keep", kept)
     allow = partial(resources.let_serve, name=parts.name)
     allowing = moving.committing(f"Let both nodes serve {parts.service}.", allow)
+    if loser not in pair.gauges and not pair.primary and kept in pair.gauges:
+        return rescue.plan_alone(pair.state, parts, kept)
     if not pair.is_split:
         if not resources.may_not_serve(configuration.base, parts.name):
             raise pair.refusal(f"it has no split brain; see:  crm data status {parts.service}")
@@ -255,7 +275,7 @@ def keep(target: Target, configuration: Configuration, name: str, node: str) -> 
         edit(run.target, allow, run.client)
 
     def demote(run: Run) -> None:
-        moving.committing("", lambda cib: resources.forbid_serving(cib, parts, loser)).run(run)
+        moving.committing("", partial(resources.forbid_serving, parts=parts, node=loser)).run(run)
 
     volume = pair.gauges[loser].volume
     saving = shlex.join(("dd", f"if={volume.store if volume else ''}", "of=FILE", "bs=1M"))
@@ -269,6 +289,7 @@ def keep(target: Target, configuration: Configuration, name: str, node: str) -> 
         ),
         (
             Action(f"Keep {parts.service} off {loser}.", demote, undo),
+            moving.committing(f"Let the copy of {kept} count.", partial(resources.trust, parts=parts, node=kept)),
             pair.changing(f"Give up the changes of {loser}.", loser, "discard"),
             pair.changing(f"Connect {kept}.", kept, "connect"),
             Action("Wait for DRBD.", pair.await_link, ""),

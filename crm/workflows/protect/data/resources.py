@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -30,9 +30,10 @@ from crm.admin.editing.grammar.statements import parse
 from crm.admin.editing.grammar.words import quote
 from crm.admin.verbs import generated_settings
 from crm.admin.verbs.lifecycle import resource_in
-from crm.cib import addresses, claims, nvpairs
+from crm.cib import addresses, claims, nvpairs, xml
 from crm.cib.nvpairs import META, PARAMETERS, free_id
 from crm.cib.settings import Reader
+from crm.policy.replicas import drbd_bans
 from crm.workflows.protect import resources
 from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.service import DATA_STOP, Phase, constraint, ids, only_on, services
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
 
 _PRIMARY: Final = "{}-data-primary"
 _LOSING: Final = "{}-data-losing"
+_CHECKING: Final = "{}-data-checking"
 _NEW_DISK: Final = "{}-data-new-"
 _DRBD: Final = (
     # With a first score of 0, a node does not try to serve a copy that may be outdated.
@@ -200,6 +202,35 @@ def let_serve(cib: _Element, name: str) -> None:
     _delete(cib, _LOSING.format(name))
 
 
+def trust(cib: _Element, parts: Parts, node: str) -> None:
+    """Let the copy of one node count, although a comparison is still due. The other one is compared with it instead."""
+    _delete(cib, *(drbd_bans.doubt_id(parts.name, each) for each in parts.nodes))
+    for other in (each for each in parts.nodes if each != node):
+        doubt = xml.parse(drbd_bans.doubt_xml(parts.name, other, parts.clone))
+        xml.ensure_section(cib, "constraints").append(doubt)
+
+
+def lift_bans(cib: _Element, bans: Iterable[str]) -> None:
+    _delete(cib, *bans)
+
+
+def unmount(cib: _Element, parts: Parts, home: str) -> None:
+    """Keep the volume unmounted, and DRBD's primary on its node."""
+    _write(
+        cib,
+        f"location {_CHECKING.format(parts.name)} {parts.mount} rule -inf: defined #uname",
+        f"location {_PRIMARY.format(parts.name)} {parts.clone} rule role=Promoted -inf: #uname ne {quote(home)}",
+    )
+
+
+def is_unmounted(cib: _Element, name: str) -> bool:
+    return constraint(cib, _CHECKING.format(name)) is not None
+
+
+def let_mount(cib: _Element, name: str) -> None:
+    _delete(cib, _CHECKING.format(name), _PRIMARY.format(name))
+
+
 def begin_replacing(cib: _Element, parts: Parts, nodes: Sequence[str], disk: str) -> None:
     """Keep DRBD off some nodes. `disk`: the id of the new disk."""
     _end_ban(cib, parts.name)
@@ -216,6 +247,7 @@ def new_disk(cib: _Element, name: str) -> str:
 def end_replacing(cib: _Element, parts: Parts, old: str, new: str) -> None:
     """Let `new` run all that only `old` and its peer could run."""
     _end_ban(cib, parts.name)
+    _delete(cib, drbd_bans.doubt_id(parts.name, old))  # The new disk gets a whole copy.
     mirror = mirror_of(cib, parts.service)
     for each in (parts.clone, parts.service, *([mirror.clone] if mirror else ())):
         if (limit := only_on(cib, each)) is not None and old != new:

@@ -1,0 +1,169 @@
+"""A node's part when a copy leaves and returns: `python -m agents.storage.drbd.arrival STEP`. `lineage` has the rules.
+
+The daemon runs these steps around the start and the stop of DRBD. A resource that is no volume gets empty answers.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from agents.checks.step_program import serve
+from agents.common.formats.step_values import known
+from agents.common.linux import durable
+from agents.runner.host import StepError, run
+from agents.storage.drbd import file_system, maintenance, records
+from agents.storage.drbd.facts import Order, Volume
+from agents.storage.drbd.lineage import Disk, Fate, Side
+
+Job = Mapping[str, Any]
+_ROLE_BIT: Final = 1
+"""The lowest bit of a generation only says that its node was the primary."""
+
+
+def check_whole(order: Order) -> None:
+    """Raise StepError unless this copy could serve alone."""
+    volume = records.need(order.name).volume
+    state = maintenance.read_state(volume)
+    if state.is_connected:
+        raise StepError(f"the volume {order.name} is connected to its peer again")
+    if (disk := state.disk) not in ("UpToDate", "Consistent", "Outdated"):
+        raise StepError(f"its copy of the volume {order.name} is not complete (DRBD's state: {disk or 'down'})")
+
+
+def serve_alone(order: Order) -> None:
+    """Make this copy the current one, although the absent peer may have a newer one. A person has asked for that."""
+    check_whole(order)
+    volume = records.need(order.name).volume
+    state = maintenance.read_state(volume)
+    # A copy with changes of its own has parted earlier. A repeated call must keep that point.
+    if not state.is_primary and not (found := _read_disk(volume)).may_be_source:
+        _note(volume, fork=asdict(found))
+    if state.disk != "UpToDate":
+        run("drbdadm", "primary", "--force", volume.resource)
+        run("drbdadm", "secondary", volume.resource)  # The cluster promotes it.
+
+
+def _look(volume: Volume, _: Job) -> Job:
+    state, notes = maintenance.read_state(volume), _read_notes(volume)
+    disk = _read_disk(volume, is_busy=state.is_primary or state.is_connected)
+    # DRBD forgets the role of a crashed primary when it attaches the disk.
+    arrived = _read_arrival(volume) if state.resources else disk
+    if arrived and arrived.generation == disk.generation:
+        disk = replace(disk, may_be_source=disk.may_be_source or arrived.may_be_source)
+    side = Side(
+        disk,
+        is_primary=state.is_primary,
+        is_connected=state.is_connected,
+        arrived=arrived.fingerprint if arrived else "",
+        peer_left=notes.get("peer_left", ""),
+        fork=notes.get("fork") and known(Disk, notes["fork"]),
+    )
+    return {**asdict(side), "peers": list(volume.addresses)}
+
+
+def _arrive(volume: Volume, job: Job) -> Job:
+    """Note the disk with which DRBD is about to start. The note stays until that start has been judged."""
+    if not maintenance.read_state(volume).resources:
+        run("modprobe", "drbd")
+        records.RUN.mkdir(0o700, exist_ok=True)
+        durable.write(records.arrival_file(volume.name), json.dumps(asdict(_read_disk(volume))))
+    return _look(volume, job)
+
+
+def _meet(volume: Volume, job: Job) -> Job:
+    """Carry out this copy's fate. The peer's fingerprint is used up, because its disk changes from now on."""
+    fate, state = Fate(job["fate"]), maintenance.read_state(volume)
+    if fate in (Fate.COPY, Fate.SPLIT):
+        if state.is_primary or state.is_connected:
+            raise StepError(f"DRBD has connected or promoted the volume {volume.name} meanwhile")
+        if not state.resources:
+            run("drbdadm", "attach", volume.resource)
+        if fate is Fate.COPY:
+            run("drbdadm", "invalidate", volume.resource)
+        else:  # With a generation of its own, DRBD reports a split brain, and overwrites neither copy.
+            with suppress(StepError):
+                run("drbdadm", "disconnect", volume.resource)
+            run("drbdadm", "new-current-uuid", f"{volume.resource}/0")
+    _note(volume, peer_left="")
+    durable.delete(records.arrival_file(volume.name))
+    return {}
+
+
+def _note_peer(volume: Volume, job: Job) -> Job:
+    _note(volume, peer_left=str(job["fingerprint"]))
+    return {}
+
+
+def _prove(volume: Volume, _: Job) -> Job:
+    """Compare all blocks with those of the primary, and fetch those that differ. Raise StepError."""
+    state = maintenance.read_state(volume)
+    if not state.is_peer_primary or not state.is_in_step:
+        return {"proven": False}
+    generation = _read_disk(volume, is_busy=True).generation
+    maintenance.compare(Order(volume.name), lambda *_: None)
+    # The primary begins a new generation whenever the connection ends, however briefly.
+    if _read_disk(volume, is_busy=True).generation != generation:
+        raise StepError("the connection has ended during the comparison")
+    if differing := maintenance.read_state(volume).out_of_sync_bytes:
+        maintenance.fetch_differences(Order(volume.name))
+    return {"proven": True, "differing_bytes": differing}
+
+
+def _read_disk(volume: Volume, *, is_busy: bool = False) -> Disk:
+    """Read DRBD's metadata, and the journal unless DRBD may write to it. Both versions of DRBD begin the line alike."""
+    line = run("drbdadm", "get-gi", f"{volume.resource}/0").rpartition("\n")[2]
+    if not (found := re.match(r"(\w{16}):(\w{16}):(\w{16}):(\w{16}):([01]):", line)):
+        raise StepError(f"expected DRBD's generation ids of the volume {volume.name}, not {line!r}")
+    current, bitmap, *history = (int(each, 16) for each in found.groups()[:4])
+    commit = file_system.last_commit(volume.disk) if found[5] == "1" and not is_busy else None
+    return Disk(
+        generation=current & ~_ROLE_BIT,
+        ancestors=[each & ~_ROLE_BIT for each in (bitmap, *history) if each],
+        commit=commit,
+        may_be_source=bool(bitmap or current & _ROLE_BIT),
+        fingerprint=hashlib.sha256(f"{line} {commit}".encode()).hexdigest(),
+    )
+
+
+def _read_arrival(volume: Volume) -> Disk | None:
+    with suppress(FileNotFoundError):
+        found: Disk = known(Disk, json.loads(records.arrival_file(volume.name).read_bytes()))
+        return found
+    return None
+
+
+def _read_notes(volume: Volume) -> dict[str, Any]:
+    with suppress(FileNotFoundError):
+        return dict(json.loads(records.notes_file(volume.name).read_bytes()))
+    return {}
+
+
+def _note(volume: Volume, **values: object) -> None:
+    if (notes := _read_notes(volume)) != notes | values:
+        durable.write(records.notes_file(volume.name), json.dumps(notes | values), 0o600)
+
+
+_STEPS: Final[Mapping[str, Callable[[Volume, Job], Job]]] = {
+    "look": _look,
+    "arrive": _arrive,
+    "meet": _meet,
+    "note_peer": _note_peer,
+    "prove": _prove,
+}
+
+
+def perform(step: str, job: Job) -> Job:
+    record = records.find(Order(job["name"]).name)
+    if record is None or record.stage != records.Stage.MADE:
+        return {}
+    return _STEPS[step](record.volume, job)
+
+
+if __name__ == "__main__":
+    serve(perform, StepError)

@@ -1,0 +1,172 @@
+"""A volume survives a snapshot that is put back, the loss of a server, a hanging disk and a damaged file system."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+from rig import NODES, Rig, until
+from rig_client import Client, writing
+from rig_faults import bring_back, cut_power, other, revert_disk, snapshot_disk
+from rig_stages import MARKS, booted, clustered, joined, machines, settle
+from volume_service import SMALL, assert_whole, await_copy, installed, on_lvm
+
+pytestmark = [pytest.mark.extended, *MARKS]
+
+FILL = "mkdir /srv/data/{0} && cd /srv/data/{0} && for i in 1 2 3; do head -c 200000 /dev/urandom > $i; done"
+DAMAGE = """set -e; cd /srv/data; mkdir old; touch old/a; sync -f .
+top=$(basename /run/vigil-volumes/mounts/rows/data-*); device=$(findmnt -vno SOURCE /srv/data)
+block=$(debugfs -R "blocks /$top/old" $device 2> /dev/null)
+fsfreeze -f .; dd if=/dev/urandom of=$device bs=4k seek=$((block)) count=1 oflag=direct status=none; fsfreeze -u .
+echo 3 > /proc/sys/vm/drop_caches; ls old || true"""
+
+
+def impatient(rig: Rig) -> None:
+    """A node that boots alone listens only briefly, and the service survives a write that fails."""
+    rig.each("sed -i 's/^initdead_ms.*/initdead_ms = 20000/' /etc/vigil/vigil.toml")
+    rig.each("sed -i 's/except (ConnectionError, TimeoutError)/except OSError/' /usr/sbin/rows && sync")
+    rig.run("n1", "systemctl restart rows")
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[tuple[Rig, Client]]:
+    with machines(booted, clustered, installed, on_lvm, impatient, user_mode=True) as rig, writing(rig) as client:
+        rig.run("n1", SMALL)
+        yield rig, client
+
+
+@pytest.fixture
+def pair(site: tuple[Rig, Client]) -> Iterator[tuple[Rig, Client, str, str]]:
+    """Yield the machines, the client, the active node and the spare. Afterwards, the spare must have every write."""
+    rig, client = site
+    await_copy(rig, "n1")
+    yield rig, client, (home := client.server()), other(home)
+    await_copy(rig, home := client.server())
+    assert_whole(rig, home)
+    rig.run(home, "crm data compare rows")
+
+
+def flushed_files(rig: Rig, node: str, name: str) -> str:
+    return rig.run(node, f"{FILL.format(name)} && sync -f . && md5sum /srv/data/{name}/*")
+
+
+def told(rig: Rig, node: str) -> str:
+    return rig.run(node, "journalctl -b -u vigild -o cat")
+
+
+def boot_both(rig: Rig) -> None:
+    rig.boot(*NODES)
+    joined(rig)
+
+
+def boot_alone(rig: Rig, node: str) -> None:
+    rig.boot(node)
+    rig.wait(node, "test -S /run/vigil/crm.sock && crm --preview cluster serve-alone")
+
+
+def test_an_ordinary_reboot_costs_no_comparison(pair) -> None:
+    rig, _, home, spare = pair
+    rig.run(spare, "systemctl stop vigild && sync")
+    rig.off(spare)
+    bring_back(rig, spare)
+    await_copy(rig, home)
+    assert "Online Verify" not in rig.run(spare, "dmesg")
+    assert "compared" not in told(rig, spare)
+
+
+@pytest.mark.parametrize("in_good_order", [False, True])
+def test_a_reverted_spare_is_compared_before_it_takes_over(pair, in_good_order: bool) -> None:
+    rig, client, home, spare = pair
+    snapshot_disk(rig, spare)
+    sums = flushed_files(rig, home, f"spare-{in_good_order}")
+    if in_good_order:
+        rig.run(spare, "systemctl stop vigild && sync")
+        rig.off(spare)
+    else:
+        cut_power(rig, spare)
+    revert_disk(rig, spare)
+    bring_back(rig, spare)
+    await_copy(rig, home)
+    assert "after it has fetched" in told(rig, spare)
+    cut_power(rig, home)
+    assert client.server() == spare
+    rig.run(spare, "md5sum -c", sums)
+    bring_back(rig, home)
+
+
+def test_a_reverted_primary_does_not_overwrite_the_spare_after_a_power_cut_of_both(pair) -> None:
+    rig, client, home, spare = pair
+    snapshot_disk(rig, home)
+    sums = flushed_files(rig, home, "primary")
+    for node in NODES:
+        rig.off(node)
+    revert_disk(rig, home)
+    boot_both(rig)
+    rig.run(client.server(), "md5sum -c", sums)
+    assert f"the copy on {home} is older than that of its peer" in told(rig, home) + told(rig, spare)
+
+
+def test_the_last_copy_serves_after_one_command(pair) -> None:
+    rig, client, home, spare = pair
+    for node in (home, spare):
+        rig.off(node)
+    boot_alone(rig, spare)
+    assert "crm cluster serve-alone" in "\n".join(rig.attempt(spare, "crm why rows").stdout.splitlines()[:3])
+    assert f"may lose all that {home} wrote" in rig.run(spare, "crm --force cluster serve-alone")
+    assert client.server() == spare
+    bring_back(rig, home)
+    # The dead node may have had a commit that no client has seen.
+    until(
+        lambda: (
+            rig.attempt(spare, "grep cs:Connected /proc/drbd || crm --force data keep rows $HOSTNAME").returncode == 0
+        ),
+        "they connect",
+    )
+
+
+def test_a_node_with_later_writes_keeps_them_when_it_returns_to_a_lone_survivor(pair) -> None:
+    rig, client, home, spare = pair
+    snapshot_disk(rig, spare)
+    sums = flushed_files(rig, home, "later")
+    for node in (home, spare):
+        rig.off(node)
+    revert_disk(rig, spare)
+    boot_alone(rig, spare)
+    with client.paused():  # The choice below gives up what the survivor would get meanwhile.
+        rig.run(spare, "crm --force cluster serve-alone")
+        bring_back(rig, home)
+        rig.wait(home, "crm status | grep 'split brain'")
+        rig.run(home, f"crm --force data keep rows {home}")
+        rig.wait(home, "mountpoint /srv/data")
+    assert client.server() == home
+    rig.run(home, "md5sum -c", sums)
+
+
+def test_the_service_leaves_a_hanging_disk_but_not_that_of_the_spare(pair) -> None:
+    rig, client, home, spare = pair
+    before = rig.fencings()
+    rig.run(spare, "dmsetup suspend --nolockfs --noflush /dev/own/vigil-rows-*")
+    rig.wait(home, f"crm status | grep '{spare}.*/dev/own/vigil-rows'")
+    assert client.server() == home
+    assert rig.fencings() == before
+    rig.run(spare, "dmsetup resume /dev/own/vigil-rows-*")
+    rig.wait(home, "crm --force data repair rows")
+    await_copy(rig, home)
+
+    rig.run(home, "dmsetup suspend --nolockfs --noflush /dev/own/vigil-rows-*")
+    until(lambda: rig.fencings() == [*before, f"off {home}"], f"{home} is fenced")
+    assert client.server() == spare
+    bring_back(rig, home)
+
+
+def test_a_damaged_file_system_is_told_and_one_command_repairs_it(pair) -> None:
+    rig, client, home, _ = pair
+    rig.run(home, DAMAGE)
+    rig.wait(home, "crm status | grep 'crm data repair rows'")
+    settle(rig, home)
+    assert json.loads(rig.attempt(home, "crm status --json").stdout)["health"] != "good"
+    assert not any(rig.attempt(node, "mountpoint /srv/data").returncode == 0 for node in NODES)
+    assert "dd if=/dev/own/vigil-rows-" in rig.run(home, "crm --preview data repair rows")
+    rig.run(home, "crm --force data repair rows")
+    rig.run(client.server(), "ls /srv/data/old && touch /srv/data/old/new")
