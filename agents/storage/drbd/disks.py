@@ -95,7 +95,7 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
 def pair(volume: Volume, secret: str, commands: str) -> None:
     """Give a volume that exists a new peer."""
     record = records.need(volume.name)
-    if replace(record.volume, addresses=volume.addresses) != volume:
+    if replace(record.volume, addresses=volume.addresses, first=volume.first) != volume:
         raise StepError(f"it has another volume with the name {volume.name}")
     records.save(replace(record, volume=volume))
     _configure(volume, secret, commands)

@@ -6,7 +6,7 @@ import ipaddress
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from itertools import permutations
 from pathlib import Path, PurePosixPath
@@ -52,6 +52,8 @@ class Volume:
     room: str
     place: str
     size_bytes: int
+    first: str = ""
+    """The node with DRBD 9's id 0, if that is not the first by name. DRBD keeps a node's id on its disk."""
 
     def __post_init__(self) -> None:
         # All of them become words in the settings of DRBD and systemd.
@@ -61,6 +63,18 @@ class Volume:
         _expect(re.fullmatch(place, self.place), f"another place than {self.place!r}")
         _expect(all(type(each) is int and each >= 0 for each in (self.minor, self.port, self.size_bytes)), "numbers")
         _expect(len({ipaddress.ip_address(each) for each in self.addresses.values()}) == 2, "two addresses")
+        _expect(self.first in ("", *self.addresses), "one of the two nodes as the first")
+
+    @property
+    def node_ids(self) -> dict[str, int]:
+        ordered = sorted(self.addresses, key=lambda node: (node != self.first, node))
+        return {node: number for number, node in enumerate(ordered)}
+
+    def with_nodes(self, addresses: Mapping[str, str], survivor: str) -> Volume:
+        """Return the volume for a new pair. The survivor keeps its id, and its new peer inherits the other one."""
+        (successor,) = (each for each in addresses if each != survivor)
+        first = survivor if self.node_ids[survivor] == 0 else successor
+        return replace(self, addresses=addresses, first="" if first == min(addresses) else first)
 
     @property
     def resource(self) -> str:
@@ -121,7 +135,10 @@ class Order:
             raise ValueError(mistake)
 
     def text(self) -> str:
-        return json.dumps(asdict(self))
+        values = asdict(self)
+        if self.volume and not self.volume.first:  # A node of 0.5.0 refuses a field that it does not know.
+            del values["volume"]["first"]
+        return json.dumps(values)
 
     @classmethod
     def of(cls, text: str) -> Order:

@@ -42,7 +42,8 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
         # Each node has its own file, and DRBD does not use the name of the peer's disk.
         f"disk {volume.disk};",
     ]
-    for number, (node, address) in enumerate(sorted(volume.addresses.items())):
+    for node, number in volume.node_ids.items():
+        address = volume.addresses[node]
         place = f"ipv6 [{address}]" if ":" in address else address
         lines.append(f"on {node} {{ {f'node-id {number}; ' if nine else ''}address {place}:{volume.port}; }}")
     return _HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"

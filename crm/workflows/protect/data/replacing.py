@@ -63,7 +63,7 @@ class Replacement:
             yield pair.changing(f"Remove the volume from {node}.", node, "drop_disk" if node == new else "remove")
         yield making(new, "create", self.volume, f"Prepare {choices.described(self.volume)} on {new}.")
         yield pair.changing(f"Let {pair.parts.service} start only on its volume on {new}.", new, "guard", self.order)
-        yield making(home, "pair", replace(own, addresses=self.volume.addresses), f"Connect {home} with {new}.")
+        yield making(home, "pair", own.with_nodes(self.volume.addresses, home), f"Connect {home} with {new}.")
         yield moving.committing(f"Let the cluster use {new}.", self.finish)
 
     def finish(self, cib: _Element) -> None:
@@ -177,4 +177,5 @@ def _new_volume(target: Target, cib: _Element, pair: Pair, hosts: Mapping[str, H
         own.addresses if is_known else service_volume.open_link(target, pair.parts.service, own, links, listening=[new])
     )
     kind, place, size = room
-    return replace(own, id=secrets.token_hex(4), addresses=link, room=kind, place=place, size_bytes=size)
+    paired = own.with_nodes(link, next(each for each in link if each != new))
+    return replace(paired, id=secrets.token_hex(4), room=kind, place=place, size_bytes=size)
