@@ -21,6 +21,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import xattrs
 from agents.runner.host import StepError, run
 from agents.storage.drbd.jobs import Tell
 
@@ -28,7 +29,7 @@ Equal = dict[str, list[int]]
 """The marks of both files at the time of their comparison, by path."""
 COARSE_NS: Final = 2 * 10**9
 """File systems round their times."""
-_RSYNC: Final = ("rsync", "-aHAXS", "--numeric-ids", "--delete-before", "--one-file-system")
+_RSYNC: Final = ("rsync", "-aHAXS", *xattrs.RSYNC_FILTERS, "--numeric-ids", "--delete-before", "--one-file-system")
 _SOURCE_CHANGED: Final = (23, 24)
 """The exit codes of rsync for files that it could not read, or that have vanished."""
 _CHUNK: Final = 1 << 20
@@ -59,7 +60,7 @@ def last_pass(source: Path, target: Path, equal: Equal, tell: Tell) -> None:
         _copy(source, target, tell)
         different = list(_different(source, target, equal, tell))
     listed = run(*_RSYNC, "--dry-run", "--out-format=%n", f"{source}/", target).splitlines()
-    for name in (*different, *listed):
+    for name in (*different, *listed, *_other_rights(source, target)):
         raise StepError(f"the copy of {source / name} differs from it. Does another program write there?")
 
 
@@ -92,6 +93,15 @@ def _different(source: Path, target: Path, equal: Equal, tell: Tell) -> Iterator
             else:
                 yield name
         done += found.st_size
+
+
+def _other_rights(source: Path, target: Path) -> Iterator[str]:
+    """Yield the names whose copy has another ACL. rsync would only confirm its own work."""
+
+    def acls(path: Path) -> list[bytes | None]:
+        return list(map(xattrs.read(str(path)).get, xattrs.ACLS))
+
+    return (name for name, _ in ((".", None), *walk(source)) if acls(source / name) != acls(target / name))
 
 
 def _marks(source: os.stat_result, copy: Path) -> list[int]:

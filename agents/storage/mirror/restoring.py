@@ -21,6 +21,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
 from agents.common.formats.mirror_attributes import printable
+from agents.common.linux import xattrs
 from agents.common.linux.syscalls import by_library
 from agents.common.process import programs
 from agents.storage.mirror import embedded_databases, kept_files, trash, tree
@@ -59,7 +60,7 @@ class Here:
 
     def copy(self, chosen: Sequence[Item], into: str) -> str:
         names = b"".join(os.fsencode(each.path) + b"\0" for each in chosen)
-        command = ("rsync", "-ldogtpAXRS", "--from0", "--files-from=-", "/", ".")
+        command = ("rsync", "-ldogtpAXRS", *xattrs.RSYNC_FILTERS, "--from0", "--files-from=-", "/", ".")
         return programs.run(command, text=names, cwd=into).stderr.partition("\n")[0]
 
     def release(self, done: Sequence[Item]) -> None:

@@ -34,6 +34,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.linux import xattrs
 from agents.storage.mirror import mounts, tree
 from agents.storage.mirror.scope import SHELF, Scope, parent_of
 
@@ -308,7 +309,7 @@ def give_rights(path: str, owner: int, group: int, mode: int, attributes: dict[s
     """Give a file or a folder exactly these rights. It may have inherited others. `path` is followed."""
     os.chown(path, owner, group)
     with suppress(OSError):  # Not each file system has extended attributes.
-        for name in {*os.listxattr(path)} - {*attributes, "security.selinux"}:
+        for name in {*xattrs.names(path, follow=True)} - {*attributes, "security.selinux"}:
             os.removexattr(path, name)
     for name, value in attributes.items():
         os.setxattr(path, name, value)

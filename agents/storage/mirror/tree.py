@@ -21,6 +21,7 @@ from contextlib import contextmanager, suppress
 from functools import lru_cache
 from typing import BinaryIO, Final, NamedTuple
 
+from agents.common.linux import xattrs
 from agents.storage.mirror.scope import Scope, order_of, parent_of
 
 FILE, FOLDER, LINK = "file", "folder", "link"
@@ -228,13 +229,7 @@ def cause_of(error: Exception) -> str:
 
 def attributes(path: str) -> dict[str, bytes]:
     """Return the extended attributes, which include the ACLs."""
-    try:
-        names = sorted(os.listxattr(path, follow_symlinks=False))
-        return {name: os.getxattr(path, name, follow_symlinks=False) for name in names}
-    except OSError as error:
-        if error.errno in (errno.ENOTSUP, errno.ENODATA):
-            return {}
-        raise
+    return xattrs.read(path)
 
 
 def _portable(given: dict[str, bytes]) -> bytes:

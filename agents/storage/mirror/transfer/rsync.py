@@ -18,6 +18,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any, Final
 
+from agents.common.linux import xattrs
 from agents.common.linux.syscalls import memory_file
 from agents.storage.mirror.transfer.connection import Link
 
@@ -34,7 +35,7 @@ def send(link: Link, names: Iterable[str]) -> str:
         listed.seek(0)
         ours, theirs = map(stack.enter_context, socket.socketpair())
         shell = f'"{sys.executable}" -I -S "{Path(__file__).with_name("rsh.py")}" {theirs.fileno()}'
-        words = (_OPTIONS, "--from0", "--files-from=-", f"--rsh={shell}", "/", "spare:.")
+        words = (_OPTIONS, *xattrs.RSYNC_FILTERS, "--from0", "--files-from=-", f"--rsh={shell}", "/", "spare:.")
         with _running(words, errors, stdin=listed, stdout=errors, pass_fds=[theirs.fileno()]) as process:
             theirs.close()
             arguments, descriptors, _, _ = socket.recv_fds(ours, 4096, 2)
@@ -59,7 +60,8 @@ def receive(link: Link, into: str, *, filled: bool = False, limit: int | None = 
         ours, theirs = map(stack.enter_context, socket.socketpair())
         options = _OPTIONS.replace("I", "") if filled else _OPTIONS
         largest = () if filled or limit is None else (f"--max-size={limit}",)
-        words = ("--server", options + abilities, "--size-only" if filled else "--copy-dest=/", *largest, ".", ".")
+        basis = "--size-only" if filled else "--copy-dest=/"
+        words = ("--server", options + abilities, *xattrs.RSYNC_FILTERS, basis, *largest, ".", ".")
         with _running(words, errors, stdin=theirs, stdout=theirs, cwd=into) as process:
             theirs.close()
             link.relay(ours.fileno(), stack.enter_context(ours.dup()), limit or math.inf)
