@@ -253,10 +253,10 @@ def _role(command: str) -> str:
         ("crm.daemon.supervisor", "vigild"),
         ("-m messaging.arbiter", "other"),
         ("-m messaging", "messaging"),
-        ("crm.daemon.scheduler.worker", "other"),
+        ("-m crm.daemon.remote", "remote"),
+        ("-m crm.daemon.", "other"),
         ("crm.daemon", "crm"),
         ("crm.shell.lab.node_init", "init"),
-        ("-m crm.daemon.remote", "remote"),
         ("webserver.py start", "web"),
     ):
         if word in command:

@@ -61,6 +61,11 @@ def keys(value, path=""):
             yield from keys(each, f"{path}[]")
 
 
+def label_of(file):
+    """The records of 0.5.0 name the files as they were called then."""
+    return {"kept_files": "kept", "run_workflow": "working"}.get(Path(file).stem, Path(file).stem)
+
+
 def declared():
     for name in VALUES:
         yield from (f"value {name.partition(':')[2]} .{each.name}" for each in fields(resolve_name(name)))
@@ -70,10 +75,10 @@ def declared():
         for node in (each for line in bodies for each in ast.walk(line)):
             if isinstance(node, ast.Dict):
                 yield from (
-                    f"key {Path(name).stem} .{each.value}" for each in node.keys if isinstance(each, ast.Constant)
+                    f"key {label_of(name)} .{each.value}" for each in node.keys if isinstance(each, ast.Constant)
                 )
             elif isinstance(node, ast.Call) and ast.unparse(node.func) == "for_programs.answer":
-                yield from (f"key {Path(name).stem} .{each.arg}" for each in node.keywords if each.arg)
+                yield from (f"key {label_of(name)} .{each.arg}" for each in node.keywords if each.arg)
 
 
 def outputs(made):
