@@ -9,7 +9,8 @@ from typing import Final
 _SECOND_ACL: Final = "trusted.SGI_ACL_"
 """XFS shows root each ACL again under such a name. On ext4 it is dead data, and back on XFS it is the old ACL again."""
 RSYNC_FILTERS: Final = (f"--filter=-x {_SECOND_ACL}*", "--filter=-x system.*")
-"""Any filter for attributes ends rsync's own rule, which leaves `system` to its option for ACLs (rsync(1), --xattrs)."""
+"""Any filter for attributes ends rsync's own rule, which leaves `system` to its option for ACLs (rsync(1), --xattrs).
+"""
 ACLS: Final = ("system.posix_acl_access", "system.posix_acl_default")
 
 

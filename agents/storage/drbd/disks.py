@@ -30,6 +30,11 @@ CONNECT_S: Final = 120
 _ZERO_OUT: Final = 0x127F
 """BLKZEROOUT of linux/fs.h."""
 _STEP_BYTES: Final = 64 * MIB
+_FEATURES: Final = (
+    "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,large_file,huge_file,"
+    "dir_nlink,extra_isize,metadata_csum"
+)
+"""The other node may have an older kernel and older tools. mke2fs.conf can add features that these lack."""
 _UNFIT: Final = {7: "a loop device, which is gone after a boot", 147: "a device of DRBD"}
 
 
@@ -147,7 +152,9 @@ def make_file_system(volume: Volume) -> None:
     if not (kinds := signatures(volume.device)):
         # The disks are full of zeros. A later initialisation by the kernel would punch holes into a file.
         options = "nodiscard,lazy_itable_init=0,lazy_journal_init=1"
-        run("mkfs.ext4", "-q", "-b", 4096, "-i", 8192, "-m", 0, "-E", options, volume.device)
+        run(
+            "mkfs.ext4", "-q", "-b", 4096, "-i", 8192, "-I", 256, "-m", 0, "-O", _FEATURES, "-E", options, volume.device
+        )
     elif kinds != ["ext4"]:
         raise StepError(f"{volume.device} has a signature ({', '.join(kinds)})")
 

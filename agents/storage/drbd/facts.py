@@ -193,6 +193,8 @@ class Host:
     """Those that are taken."""
     volume_groups: Mapping[str, int] = field(default_factory=dict)
     """The free bytes of each."""
+    passed_over: Mapping[str, str] = field(default_factory=dict)
+    """Why each other volume group cannot be used."""
     file_bytes: int = 0
     file_problem: str = ""
     device: str = ""

@@ -21,12 +21,22 @@ from agents.common.linux import mount_table
 from agents.common.process import programs
 from agents.runner.host import StepError, has_systemd, need, run
 from agents.storage.drbd import copying, disks, mounts, owners, ports, records, settings
-from agents.storage.drbd.facts import Folder, Host, Link, Order
+from agents.storage.drbd.facts import Folder, Host, Link, Order, Room
 
 PORTS: Final = range(7789, 7889)
 BOOT = Path("/boot")
 _BLOCK: Final = 4096
 _PROGRAMS: Final = {"drbdadm": "drbd-utils", "rsync": "rsync", "mkfs.ext4": "e2fsprogs", "modprobe": "kmod"}
+_OF_ELREPO: Final = {"drbdadm": "drbd9x-utils"}
+_UNFIT_GROUPS: Final = {
+    "vg_exported": "is exported",
+    "vg_partial": "lacks one of its disks",
+    "vg_clustered": "is shared with other machines",
+    "vg_shared": "is shared with other machines",
+    "vg_systemid": "has a system id, so it may move between machines",
+}
+HELPER = Path("/sys/module/drbd/parameters/usermode_helper")
+"""The program through which the kernel calls DRBD's handlers."""
 _FILE_SYSTEMS: Final = ("ext4", "xfs")
 """They write a preallocated file in place, and with direct I/O."""
 
@@ -47,6 +57,7 @@ def inspect(order: Order) -> Host:
         problems.append(f"DRBD has a resource {resource_of(order.name)} already; expected another --name")
     minors = re.findall(r"(?:/dev/drbd|\bminor\s+)(\d+)", " ".join((text, *map(str, Path("/dev").glob("drbd*")))))
     disk = next(filter(Path.exists, (records.HOME, records.HOME.parent)))
+    groups, passed_over = _volume_groups() if (order.anew or not record) and not order.device else ({}, {})
     found = replace(
         found,
         problems=problems,
@@ -57,7 +68,8 @@ def inspect(order: Order) -> Host:
         links=list(_links()),
         minors=sorted(set(map(int, minors))),
         ports=[each for each in PORTS if re.search(rf"[: ]{each}\s*;", text) or ports.is_taken(each)],
-        volume_groups=_volume_groups() if (order.anew or not record) and not order.device else {},
+        volume_groups=groups,
+        passed_over=passed_over,
         file_bytes=shutil.disk_usage(disk).free,
         file_problem=_file_problem(disk),
     )
@@ -81,6 +93,12 @@ def lasting(configured: Collection[str]) -> Iterator[HostProblem]:
             cause = f"the volume {volume.name} needs {path}, which is missing"
             remedy = f"crm data replace {volume.name} {os.uname().nodename}"
             yield HostProblem(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
+        if volume.room == Room.FILE and Path(volume.disk).exists() and not Path(volume.store).exists():
+            cause = f"the file {volume.store} of the volume {volume.name} was deleted, so a reboot would end this copy"
+            remedy = f"crm data replace {volume.name} {os.uname().nodename}"
+            yield HostProblem(
+                Unmet.PATH_MISSING, cause, "Do not reboot. While the other node serves", remedy, volume.store
+            )
         for node, address in volume.addresses.items():
             if ports.is_filtered(address, volume.port):
                 cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
@@ -104,10 +122,12 @@ def _problems() -> Iterator[str]:
         yield "it is a container, and DRBD needs a kernel of its own on each node; expected a machine, or --folder"
         return
     try:
-        need(_PROGRAMS)
+        need(_PROGRAMS if shutil.which("apt-get") or shutil.which("zypper") else _PROGRAMS | _OF_ELREPO)
     except StepError as error:
         yield str(error)
-    remedy = "install the package with that module (Ubuntu: linux-modules-extra; RHEL: kmod-drbd9x of ELRepo)"
+    remedy = (
+        "install the package with that module (RHEL: kmod-drbd9x of ELRepo; Ubuntu up to 25.04: linux-modules-extra)"
+    )
     if (major := disks.module_version()) is None:
         yield f"its kernel {os.uname().release} has no module drbd; {remedy}"
     elif (coming := next_kernel()) and disks.module_version("-k", coming) != major:
@@ -115,6 +135,17 @@ def _problems() -> Iterator[str]:
     parts = ("/usr/lib/ocf/resource.d/linbit/drbd", f"{settings.HANDLERS}/crm-fence-peer.sh")
     if shutil.which("drbdadm") and not all(Path(each).exists() for each in parts):
         yield "it lacks DRBD's agent or handlers; install drbd-pacemaker"
+    with suppress(FileNotFoundError):  # The module is not loaded yet.
+        if not _is_drbdadm(helper := HELPER.read_text(encoding="utf-8", errors="replace").strip()):
+            yield (
+                f"the kernel calls {helper} for DRBD's handlers, so all writes would hang after a broken link; "
+                f"remove usermode_helper from /etc/modprobe.d, and write {shutil.which('drbdadm')} into {HELPER}"
+            )
+
+
+def _is_drbdadm(helper: str) -> bool:
+    """Return whether a program passes the kernel's call on to the handlers of the resource."""
+    return os.access(helper, os.X_OK) and Path(helper).resolve().name == "drbdadm"
 
 
 def _folder(path: Path, own_device: str) -> Folder:
@@ -161,18 +192,25 @@ def _links() -> Iterator[Link]:
                 yield Link(address, interface["ifname"] in routed, each["local"] in named)
 
 
-def _volume_groups() -> dict[str, int]:
-    """Return the groups of this node alone: writable, complete, not shared, and not on DRBD or a network."""
+def _volume_groups() -> tuple[dict[str, int], dict[str, str]]:
+    """Return the free bytes of the groups that this node has for itself, and why each other group is passed over."""
     if not shutil.which("pvs"):
-        return {}
-    columns = "vg_name,vg_free,vg_attr,vg_systemid,pv_name"
-    listed = run("pvs", "--noheadings", "--units=b", "--nosuffix", "--separator=|", "--options", columns)
-    free, unfit = {}, {""}
-    for name, size, attributes, system, device in (line.strip().split("|") for line in listed.splitlines()):
-        free[name] = int(size or 0)
-        if not re.fullmatch("w.--.-", attributes) or system or not _is_local(device):
-            unfit.add(name)
-    return {name: size for name, size in free.items() if name not in unfit}
+        return {}, {}
+    # The field vg_attr has all these facts, but its length depends on the version.
+    columns = ",".join(("vg_name", "vg_free", "vg_permissions", "pv_name", *_UNFIT_GROUPS))
+    options = ("--reportformat=json", "--binary", "--units=b", "--nosuffix", "--options", columns)
+    free, unfit = {}, {}
+    for row in json.loads(run("pvs", *options, variables={"LC_ALL": "C"}))["report"][0]["pv"]:
+        if not (name := row["vg_name"]):
+            continue
+        free[name] = int(row["vg_free"] or 0)
+        if marks := [text for column, text in _UNFIT_GROUPS.items() if row[column] not in ("", "0")]:
+            unfit[name] = marks[0]
+        elif row["vg_permissions"] != "writeable":
+            unfit[name] = "is read-only"
+        elif not _is_local(row["pv_name"]):
+            unfit[name] = f"is on {row['pv_name']}, which is no fixed disk of this node"
+    return {name: size for name, size in free.items() if name not in unfit}, unfit
 
 
 def _is_local(device: str) -> bool:

@@ -14,6 +14,7 @@ from agents.checks.check import Check, Result, Topic, stamps
 from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.common.known_agents import Kind
 from agents.storage.drbd import host as volumes
+from agents.storage.drbd.facts import HOME as VOLUMES
 from crm.admin.verbs import calling_programs, secrets
 from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.target import read
@@ -26,7 +27,7 @@ from crm.health.self_check import drbd_handlers, poison_watcher, processes, usab
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
 
-_WATCHED: Final = ("/etc/drbd.d", "/etc/hosts", "/etc/systemd/system/multi-user.target.wants")
+_WATCHED: Final = (VOLUMES, "/etc/drbd.d", "/etc/hosts", "/etc/systemd/system/multi-user.target.wants")
 _IN_THE_STATUS: Final = frozenset(("disabled", "no-devices", "not-running"))
 """Findings of `crm fencing check` that the status judges itself."""
 

@@ -77,6 +77,12 @@ class SetUp:
         spare = next(node for node in subject.nodes if node != move.home)
         steps = [
             *(f"{node} gives {choices.described(each)} to the volume." for node, each in self.volumes.items()),
+            *(
+                f"On {node}, {why}."
+                for node, each in self.volumes.items()
+                if each.room == Room.FILE
+                for why in choices.passed_over(hosts[node], ())
+            ),
             f"DRBD connects {' and '.join(one.addresses.values())} on port {one.port}, with a secret but unencrypted.",
             f"{move.home} copies {folders} ({size_text(move.size_bytes)}) onto the volume, and keeps the original.",
         ]

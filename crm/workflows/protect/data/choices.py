@@ -103,7 +103,15 @@ def room(host: Host, wanted: int, least: int, foreign: Collection[str]) -> tuple
     smaller = (
         f", or a --data-size of at least {least // MIB}M" if size > rounded(least) and not host.file_problem else ""
     )
-    return f"no volume group has {size_text(size)} free, and {why}; expected more room, --data-device DEVICE{smaller}"
+    others = "".join(f" ({each})" for each in passed_over(host, foreign))
+    lack = f"no volume group has {size_text(size)} free{others}, and {why}"
+    return f"{lack}; expected more room, --data-device DEVICE{smaller}"
+
+
+def passed_over(host: Host, foreign: Collection[str]) -> list[str]:
+    """Return why a node's volume groups are not used, whatever room they have. `foreign`: those of the cluster."""
+    managed = {name: "is a resource of the cluster" for name in host.volume_groups if name in foreign}
+    return [f"the volume group {name} {why}" for name, why in sorted({**host.passed_over, **managed}.items())]
 
 
 def links(hosts: Hosts, floating: Collection[str]) -> list[dict[str, str]]:
