@@ -18,6 +18,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -60,7 +61,7 @@ def last_pass(source: Path, target: Path, equal: Equal, tell: Tell) -> None:
         _copy(source, target, tell)
         different = list(_different(source, target, equal, tell))
     listed = run(*_RSYNC, "--dry-run", "--out-format=%n", f"{source}/", target).splitlines()
-    for name in (*different, *listed, *_other_rights(source, target)):
+    for name in chain(different, listed, _other_rights(source, target)):
         raise StepError(f"the copy of {source / name} differs from it. Does another program write there?")
 
 

@@ -36,7 +36,7 @@ def test_a_folder_of_the_service_is_not_mounted(
     parameters: dict[str, str], folder: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "fstab").write_text(FSTAB)
-    (tmp_path / "mounts").write_text("/dev/vda / ext4 rw 0 0\n/dev/vdd /home ext4 rw 0 0\n")
+    (tmp_path / "mounts").write_text("1 0 8:1 / / rw - ext4 /dev/vda rw\n2 1 8:2 / /home rw - ext4 /dev/vdd rw\n")
     (tmp_path / "shop.conf").write_text('DocumentRoot "/srv/shop"\n')
     monkeypatch.setattr(unmounted, "FSTAB", tmp_path / "fstab")
     monkeypatch.setattr(unmounted, "MOUNTS", tmp_path / "mounts")

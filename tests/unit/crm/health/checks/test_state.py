@@ -129,7 +129,7 @@ def test_a_drop_in_for_another_program_does_not_bring_all_its_settings():
 def test_dpkg_is_asked_once(monkeypatch):
     found = packages.of_unit("/etc/systemd/system/nginx.service", kept := Notes())
     assert "/etc/nginx" in found.settings
-    monkeypatch.setattr(packages.subprocess, "run", None)
+    monkeypatch.setattr(packages.programs, "run", None)
     assert packages.of_unit("/etc/systemd/system/nginx.service", kept).settings == found.settings
 
 

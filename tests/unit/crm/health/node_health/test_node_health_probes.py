@@ -118,5 +118,5 @@ def test_the_table_of_mounts_has_the_uppermost_one_and_knows_blanks(tmp_path):
     )
     (table := tmp_path / "mountinfo").write_text("\n".join(lines) + "\n")
     mounts = mount_table.read(table)
-    assert mount_table.of(mounts, "/a b/c") == mount_table.Mount("/a b", "0:9", "tmpfs", "", writable=False)
+    assert mount_table.of(mounts, "/a b/c") == mount_table.Mount("/a b", "0:9", "tmpfs", "", writable=False, id=3)
     assert mount_table.of(mounts, "/a").point == "/"
