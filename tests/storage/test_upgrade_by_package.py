@@ -29,7 +29,7 @@ PROCESSES = "pgrep -ox postgres; pgrep -f '^/bin/sleep 9d'; pgrep -f 'agents.*ke
 GUARD = """
 from agents.engines import boot
 from agents.engines.naming import Named
-boot.guard("shop.service", [Named(name=each) for each in %r], "")
+boot.guard("shop.service", [Named("docker", name=each) for each in %r], "")
 """
 SQL = "cd / && runuser -u postgres -- psql -Atc"
 

@@ -5,6 +5,7 @@ The daemon runs these steps around the start and the stop of DRBD. A resource th
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
 import json
 import re
@@ -78,21 +79,33 @@ def _arrive(volume: Volume, job: Job) -> Job:
 
 def _meet(volume: Volume, job: Job) -> Job:
     """Carry out this copy's fate. The peer's fingerprint is used up, because its disk changes from now on."""
-    fate, state = Fate(job["fate"]), maintenance.read_state(volume)
-    if fate in (Fate.COPY, Fate.SPLIT):
-        if state.is_primary or state.is_connected:
-            raise StepError(f"DRBD has connected or promoted the volume {volume.name} meanwhile")
-        if not state.resources:
-            run("drbdadm", "attach", volume.resource)
-        if fate is Fate.COPY:
-            run("drbdadm", "invalidate", volume.resource)
-        else:  # With a generation of its own, DRBD reports a split brain, and overwrites neither copy.
-            with suppress(StepError):
-                run("drbdadm", "disconnect", volume.resource)
-            run("drbdadm", "new-current-uuid", f"{volume.resource}/0")
-    _note(volume, peer_left="")
-    durable.delete(records.arrival_file(volume.name))
+    records.RUN.mkdir(0o700, exist_ok=True)
+    with (records.RUN / f"{volume.name}.meeting").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # Both nodes may ask for it at once.
+        if (fate := Fate(job["fate"])) in (Fate.COPY, Fate.SPLIT):
+            _give_way(volume, fate)
+        _note(volume, peer_left="")
+        durable.delete(records.arrival_file(volume.name))
     return {}
+
+
+def _give_way(volume: Volume, fate: Fate) -> None:
+    """Change DRBD's metadata, so that its handshake does not overwrite the wrong copy."""
+    state, device = maintenance.read_state(volume), f"{volume.resource}/0"
+    if state.is_primary or state.is_connected:
+        raise StepError(f"DRBD has connected or promoted the volume {volume.name} meanwhile")
+    if not state.resources:
+        run("drbdadm", "new-resource", volume.resource)
+    if not state.devices:
+        run("drbdadm", "new-minor", device)
+    if state.disk in ("", "Diskless"):
+        run("drbdadm", "attach", device)
+    if fate is Fate.COPY and state.disk != "Inconsistent":
+        run("drbdadm", "invalidate", device)
+    elif fate is Fate.SPLIT:  # With a generation of its own, DRBD reports a split brain, and overwrites neither copy.
+        with suppress(StepError):
+            run("drbdadm", "disconnect", volume.resource)
+        run("drbdadm", "new-current-uuid", device)
 
 
 def _note_peer(volume: Volume, job: Job) -> Job:

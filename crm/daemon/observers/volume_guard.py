@@ -34,6 +34,8 @@ from crm.workflows.steps.table import ARRIVAL, ARRIVAL_STEPS
 
 AGAIN_S: Final = 30
 """The pause after a comparison that has failed."""
+LOOKS: Final = 3
+"""So often a peer may fail to read its disk. It fails for a moment while DRBD attaches that."""
 _AGENT: Final = AgentId.parse(records.DRBD)
 _EVENTS: Final = {
     Fate.COMPARE: "the copy on {node} may be older than DRBD thinks, so it is compared before it may serve",
@@ -110,13 +112,15 @@ class VolumeGuard:
 
         Raise ApiError if it does not answer, because it may have the newer copy.
         """
-        while self._number_of(peer) is not None:
+        failures = 0
+        while self._number_of(peer) is not None and failures < LOOKS:
             try:
                 return await self._ask(peer, "look", volume)
             except ApiError as error:
-                if error.code in (errors.UNKNOWN_METHOD, errors.FAILED):
+                if error.code == errors.UNKNOWN_METHOD:
                     break
-                if error.code != errors.UNAVAILABLE:  # Each new view ends the open questions.
+                failures += error.code == errors.FAILED
+                if error.code not in (errors.FAILED, errors.UNAVAILABLE):  # Each new view ends the open questions.
                     raise
         return {}
 
