@@ -109,20 +109,16 @@ def test_a_reverted_primary_does_not_overwrite_the_spare_after_a_power_cut_of_bo
 
 def test_the_last_copy_serves_after_one_command(pair) -> None:
     rig, client, home, spare = pair
-    for node in (home, spare):
-        rig.off(node)
+    with client.paused():  # Otherwise the dead node may have a commit that no client has seen, and a person must choose.
+        rig.run(home, "sync -f /srv/data")
+        for node in (home, spare):
+            rig.off(node)
     boot_alone(rig, spare)
     assert "crm cluster serve-alone" in "\n".join(rig.attempt(spare, "crm why rows").stdout.splitlines()[:3])
-    assert f"may lose all that {home} wrote" in rig.run(spare, "crm --force cluster serve-alone")
+    said = " ".join(rig.run(spare, "crm --force cluster serve-alone").split())
+    assert f"may lose all that {home} wrote" in said, said
     assert client.server() == spare
     bring_back(rig, home)
-    # The dead node may have had a commit that no client has seen.
-    until(
-        lambda: (
-            rig.attempt(spare, "grep cs:Connected /proc/drbd || crm --force data keep rows $HOSTNAME").returncode == 0
-        ),
-        "they connect",
-    )
 
 
 def test_a_node_with_later_writes_keeps_them_when_it_returns_to_a_lone_survivor(pair) -> None:

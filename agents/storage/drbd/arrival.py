@@ -46,7 +46,11 @@ def serve_alone(order: Order) -> None:
     if not state.is_primary and not (found := _read_disk(volume)).may_be_source:
         _note(volume, fork=asdict(found))
     if state.disk != "UpToDate":
-        run("drbdadm", "primary", "--force", volume.resource)
+        try:
+            # With force, DRBD 8.4 begins two generations and forgets the common one. The peer would return to a split.
+            run("drbdadm", "primary", volume.resource)
+        except StepError:
+            run("drbdadm", "primary", "--force", volume.resource)
         run("drbdadm", "secondary", volume.resource)  # The cluster promotes it.
 
 

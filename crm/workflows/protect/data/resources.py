@@ -206,7 +206,7 @@ def trust(cib: _Element, parts: Parts, node: str) -> None:
     """Let the copy of one node count, although a comparison is still due. The other one is compared with it instead."""
     _delete(cib, *(drbd_bans.doubt_id(parts.name, each) for each in parts.nodes))
     for other in (each for each in parts.nodes if each != node):
-        doubt = xml.parse(drbd_bans.doubt_xml(parts.name, other, parts.clone))
+        doubt = xml.parse_fragment(drbd_bans.doubt_xml(parts.name, other, parts.clone))
         xml.ensure_section(cib, "constraints").append(doubt)
 
 
