@@ -50,6 +50,7 @@ from fencing.plan import WATCHDOG, Round, divided, may_reset_itself, repeated, r
 from fencing.power_reports import PowerReports, Said, discredited, said_in_words
 from fencing.topology import Level, levels_for
 from fencing.types import (
+    ON_THE_WORD,
     Answer,
     AskHeartbeats,
     AskWatchdog,
@@ -280,7 +281,7 @@ class Fencer:
     def confirm(self, target: str, who: str, now_ms: int, epoch_s: int) -> list[Effect]:
         """Accept an operator's word that the node is off. It ends every request to fence it."""
         effects: list[Effect] = []
-        text = f"{target} is off on the word of {who}"
+        text = f"{target} {ON_THE_WORD} {who}"
         jobs = [job for job in self._jobs.values() if job.target == target and job.action is not FenceAction.ON]
         for job in jobs:
             effects += [*self._calls.stop(job), *self._finish(job, True, "", text, now_ms, epoch_s)]

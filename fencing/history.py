@@ -9,6 +9,9 @@ A success expires when its target may run resources again, that is when the targ
 Only a success that has not expired may answer a later request (`ended_since`). `done_since` is for people who ask
 whether something happened.
 
+For people, an entry belongs to one absence of its target. It is outdated when the target has been back (`is_outdated`).
+Members tell each other when they have last seen a node return, because one that joins later has missed that.
+
 Ages refer to this node's own clock, since the clocks of others may be wrong by more than the duration of a fencing.
 """
 
@@ -35,6 +38,8 @@ class History:
         """Time at which the entries of a target (None: of all) were last cleared."""
         self._returned: dict[str, int] = {}
         """Time at which each target last joined the group or was being unfenced. Older successes have expired."""
+        self._back: dict[str, int] = {}
+        """Time at which any member has last seen each target return. It decides no request, and no unfencing counts."""
 
     def note(self, event: Event, at_ms: int) -> bool:
         """Store the beginning or the end of a request. Return whether it is new. `at_ms`: when it happened."""
@@ -96,6 +101,28 @@ class History:
         The target is in the group or is being unfenced, so it may run resources.
         """
         self._returned[target] = max(at_ms, self._returned.get(target, at_ms))
+
+    def note_back(self, target: str, at_ms: int) -> None:
+        """Note that an absence has ended: a member has joined the group, or a remote node is connected."""
+        self._back[target] = max(at_ms, self._back.get(target, at_ms))
+
+    def ages_of_returns(self, now_ms: int) -> dict[str, int]:
+        """Return how long ago each node was last seen to return, for other members."""
+        return {target: now_ms - at_ms for target, at_ms in self._back.items()}
+
+    def is_outdated(self, event: Event, incarnation: int) -> bool:
+        """Return whether the target has been back since this request. `incarnation`: its newest known one.
+
+        A device may report its success after the target has booted. Then only the incarnation shows the return.
+        """
+        back_ms = self._back.get(event.target)
+        if event.outcome is Outcome.PENDING:
+            return False
+        if event.outcome is Outcome.DONE and 0 < event.life < incarnation:
+            return True
+        # The return of a node ends its request as a failure. So a failure counts from its beginning.
+        took_ms = 1000 * max(0, event.ended - event.began) if event.outcome is Outcome.FAILED else 0
+        return back_ms is not None and self.when(event) - took_ms <= back_ms
 
     def ended_since(self, target: str, action: FenceAction, since_ms: int, incarnation: int = 0) -> Event | None:
         """Return the last success since `since_ms` that is still valid, or None.

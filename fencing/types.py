@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
 from agents.types import Operation
+
+ON_THE_WORD: Final = "is off on the word of"
+"""Part of the text of a request that a person's confirmation has ended."""
 
 
 class FenceAction(StrEnum):

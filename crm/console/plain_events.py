@@ -45,6 +45,8 @@ def _transition(record: Record) -> str:
 
 
 def _fenced(record: Record) -> str:
+    if words.is_confirmation(record):
+        return words.sentence(record)
     done = f"{record['target']} was {_SWITCHED[record['action']]}"
     text = str(record.get("text") or "")
     if devices := words.fenced_by(record):

@@ -18,7 +18,7 @@ OLDER_MEMBERS = {
     "crm/health/status/waiting.py _shortfall_of_older_member",
 }
 """Fallbacks for a member that sends only the sentence."""
-STORED = {"crm/core/events/words.py _devices_of_older_event"}
+STORED = {"crm/core/events/words.py _devices_of_older_event", "crm/core/events/words.py is_confirmation"}
 """Fallbacks for a stored record that has only the sentence."""
 OTHER_PROGRAMS = (
     *(

@@ -11,6 +11,8 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
+from fencing.types import ON_THE_WORD
+
 Record = Mapping[str, Any]
 
 ERROR: Final = "error"
@@ -207,7 +209,17 @@ def _devices_of_older_event(record: Record) -> str:
     return text.partition(" by ")[2] if text.startswith(f"{record['target']} was fenced by ") else ""
 
 
+def is_confirmation(record: Record) -> bool:
+    """Return whether a record tells a person's word that a node is off. That also ends a request as `fenced`.
+
+    Only the text marks such a request, because stored logs have no field for it.
+    """
+    return record["event"] == "confirmed_off" or ON_THE_WORD in str(record.get("text", ""))
+
+
 def _fenced(record: Record) -> str:
+    if is_confirmation(record):
+        return str(record["text"])
     if devices := fenced_by(record):
         return f"{record['target']} was fenced by {devices} ({record['action']})"
     because = f", because {record['reason']}" if record.get("reason") else ""

@@ -162,7 +162,10 @@ class Fencing:
     def history(self) -> list[dict[str, Any]]:
         """Return finished requests, then current ones, of all members."""
         events = [*self.core.history(), *self.core.past.pending()]
-        return [_record(event) | self.switching_on.about(event) for event in events]
+        return [
+            _record(event) | {"outdated": self.news.is_outdated(event)} | self.switching_on.about(event)
+            for event in events
+        ]
 
     def listen(self, target: str, done: Callable[[bool, str], None]) -> None:
         """Call `done` at the next end of a fencing of `target`."""

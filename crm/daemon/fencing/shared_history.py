@@ -15,13 +15,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import asdict, fields
 from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.cib.settings import default_of
+from crm.core.controller.status import NodeState, Update
 from crm.daemon.base.clock import epoch_s, now_ms
 from crm.daemon.base.peers import Peers
 from crm.daemon.fencing.evidence import Evidence
@@ -101,8 +102,19 @@ class FenceNews:
         group = frozenset((each.name, each.incarnation) for each in view.members if each.node_id in view.group)
         for name, _ in group - self._group:
             self._past.returned(name, now_ms())
+            self._past.note_back(name, now_ms())
         self._group = group
         self._see_returns(view)
+
+    def on_status(self, updates: Iterable[Update]) -> None:
+        """Note the remote nodes that are connected again. They are in no view."""
+        for update in updates:
+            if isinstance(update, NodeState) and update.remote and update.in_ccm:
+                self._past.note_back(update.uname, now_ms())
+
+    def is_outdated(self, event: Event) -> bool:
+        """Return whether the target has been back since this request."""
+        return self._past.is_outdated(event, self.lives.get(event.target, (0, 0))[0])
 
     def _see_returns(self, view: View | None) -> None:
         waiting = self._due.open()
@@ -174,6 +186,8 @@ class FenceNews:
         return await asyncio.gather(*calls, return_exceptions=True)
 
     async def _hear_all(self, answer: dict[str, Any]) -> None:
+        for name, ago_ms in answer.get("back", {}).items():  # Version 0.5 sends none.
+            self._past.note_back(name, now_ms() - max(0, int(ago_ms)))
         for entry in answer["events"]:
             await self._hear(entry)
         await self._hear_due(answer)
@@ -183,6 +197,7 @@ class FenceNews:
         return {
             "events": [self._told_of(event) for event in [*self._past.finished(target), *self._past.pending(target)]],
             "lives": {name: incarnation for name, (incarnation, _) in self.lives.items()},
+            "back": self._past.ages_of_returns(now_ms()),
             **self._due_of(target),
         }
 

@@ -115,6 +115,7 @@ class Node:
             self.controller, self.cib, policy, self._tasks, self.perform, self.remotes.takes_checks
         )
         self.fencing = Fencing(self.executing.runner, self.peers, NodeHost(self))
+        self.cib.listeners.append(self.fencing.news.on_status)
         self.conditions = MemberResults()
         self.served: Callable[[], object] = lambda: None
         """Returns where each primitive has served, once the availability record is kept."""

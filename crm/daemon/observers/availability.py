@@ -132,7 +132,8 @@ class Recorder:
         else:
             group, quorate = frozenset(each.name for each in view.members if each.node_id in view.group), view.quorate
         synced = bool(group) and node.controller.synced
-        return Situation(node.cib.document, node.cib.history, node.cib.inventory.remote_nodes, group, quorate, synced)
+        remotes = node.cib.inventory.remote_nodes
+        return Situation(node.cib.document, node.cib.history, remotes, group, quorate, synced, node.fencing.history)
 
     def _on_record(self, event: Mapping[str, Any]) -> None:
         self._lookout.on_record(event)

@@ -27,6 +27,7 @@ from crm.forecast.why.next_start import next_time
 from crm.forecast.why.origin import origins
 from crm.forecast.why.proposals import Way, assumptions, by_hand, changed, runs_at, ways_out
 from crm.forecast.why.repairs import broken, repairs
+from crm.health import absence
 from crm.health.remedy import Layout, Step
 from crm.health.status import folders, last_node, spare, unfit, waiting
 from crm.health.status.copies import bans
@@ -199,12 +200,11 @@ def _last_copy(question: _Question, found: _Explained) -> Iterator[str]:
 
 def _fenced(question: _Question, found: _Explained) -> Iterator[str]:
     """Yield why living nodes were fenced, while they are offline. Their failures are no longer in the CIB."""
-    history = (question.about.get("fencing") or {}).get("history") or ()
-    last = {each["target"]: each for each in history if each["outcome"] == "done"}
+    history = absence.history_in(question.about)
     for node in found.state.nodes if found.node is None else (found.node,):
-        entry = last.get(node.name)
-        if entry and not node.online and entry.get("device") and entry["reason"] not in ("", *Silence):
-            yield f"{node.name} was fenced at {_local(entry['ended'])}, because {entry['reason']}."
+        entry = absence.explanation(history, node.name, is_off=not (node.online or node.unclean))
+        if entry and entry.device and entry.reason not in ("", *Silence):
+            yield f"{node.name} was fenced at {_local(entry.ended)}, because {entry.reason}."
 
 
 def _local(moment: int) -> str:

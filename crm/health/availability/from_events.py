@@ -311,7 +311,7 @@ class _Ledger:
             case "crm_started" if not record.get("predecessor"):
                 self._on_start(node, at_ms)
             case "fenced" | "confirmed_off" if record.get("action") != "on":
-                self._on_fenced(str(record.get("target")), at_ms, _cause(record))
+                self._on_fenced(str(record.get("target")), at_ms, _cause(record), by_hand=words.is_confirmation(record))
         self._seen_ms[node] = at_ms
 
     def finish(self) -> None:
@@ -383,10 +383,10 @@ class _Ledger:
                 text = f"{node} ended without a record, at an unknown time"
                 instance.doubt = _Moment(seen_ms, _Presence.UNKNOWN, Why(Kind.NODE, text))
 
-    def _on_fenced(self, target: str, at_ms: int, cause: str) -> None:
+    def _on_fenced(self, target: str, at_ms: int, cause: str, *, by_hand: bool) -> None:
         loss = self._lost.pop(target, None)
         since_ms = max(loss.since_ms, self._seen_ms.get(target, 0)) if loss else at_ms
-        text = f"{target} was lost and fenced" if loss else f"{target} was fenced"
+        text = ended_by(target, lost=loss is not None, by_hand=by_hand)
         self._end(target, _Moment(since_ms, _Presence.STOPPED, Why(Kind.NODE, text, cause)))
 
     def _end(self, node: str, moment: _Moment) -> None:
@@ -515,3 +515,9 @@ def _presence(record: Record) -> _Presence | None:
 
 def _cause(record: Record) -> str:
     return str(record.get("cause") or "")
+
+
+def ended_by(node: str, *, lost: bool, by_hand: bool) -> str:
+    """Return the reason of an outage that a fencing explains. `by_hand`: a person has confirmed it."""
+    how = "confirmed to be off" if by_hand else "fenced"
+    return f"{node} was lost and {how}" if lost else f"{node} was {how}"

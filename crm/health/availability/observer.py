@@ -16,8 +16,9 @@ from crm.cib.history import NOT_RUNNING, is_plain_probe, rc_of, sorted_entries
 from crm.core.controller import membership, properties, status
 from crm.core.controller.status import reading
 from crm.core.events import words
+from crm.health import absence
 from crm.health.availability import services
-from crm.health.availability.from_events import Kind, Reasons, Why
+from crm.health.availability.from_events import Kind, Reasons, Why, ended_by
 from crm.health.availability.recorder import Loss, PieceRecorder
 from crm.health.availability.service_state import Members, Role, ServiceState, role_of, service_of
 from crm.policy.related import related
@@ -40,6 +41,8 @@ class Situation:
     group: frozenset[str]
     quorate: bool
     synced: bool
+    fencings: Callable[[], Iterable[Mapping[str, Any]]]
+    """Returns the fencing history."""
 
 
 class AvailabilityObserver:
@@ -209,10 +212,7 @@ class AvailabilityObserver:
         """Return why an instance has ended. Only the member that ran the operation knows the id of its cause."""
         now = self._now()
         if history is None:
-            fenced = self._sight.members.fencing and (node in now.remotes or membership.is_off(now.document, node))
-            if node in self._losses:
-                return Why(Kind.NODE, f"{node} was lost{' and fenced' if fenced else ''}", self._losses[node].cause)
-            return Why(Kind.NODE, f"{node} was fenced" if fenced else f"it did not run when {node} was back")
+            return self._explain_absence(node, now)
         instance = history.get("id", "")
         own = node == self._sight.members.me or node in now.remotes
         cause = self._causes.get(instance, "") if own else ""
@@ -235,6 +235,19 @@ class AvailabilityObserver:
             change = f": {why.text}" if cause.startswith("cib-") else ""
             return Why(Kind.CHANGE, f"{node} was put on standby{change}", cause)
         return why
+
+    def _explain_absence(self, node: str, now: Situation) -> Why:
+        """Return why the history of a node is gone."""
+        is_away = node in now.remotes or membership.is_off(now.document, node)
+        entry = absence.explanation(absence.read_history(now.fencings()), node, is_off=is_away)
+        loss = self._losses.get(node)
+        if entry is not None:
+            text = ended_by(node, lost=loss is not None, by_hand=not entry.device)
+        elif loss is not None:
+            text = f"{node} was lost"
+        else:
+            text = f"{node} was away" if is_away else f"it did not run when {node} was back"
+        return Why(Kind.NODE, text, loss.cause if loss else "")
 
     def _are_related(self, one: str, other: str) -> bool:
         if self._related is None:

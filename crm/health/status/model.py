@@ -10,6 +10,7 @@ from typing import Any, Final
 from crm.admin.verbs.constraints.bans import Ban as Ban
 from crm.admin.verbs.replicas.replication import Standby
 from crm.cib.records.updates import Update
+from crm.health.absence import Fencing as Fencing
 from crm.health.checks.results import Checked
 from crm.health.codes import Code
 from crm.health.finding import Finding, Verdict
@@ -195,18 +196,6 @@ class Spare:
     served: int
     not_since: int = 0
     failed_drill: int = 0
-
-
-@dataclass(frozen=True, slots=True)
-class Fencing:
-    target: str
-    action: str
-    outcome: str
-    reason: str
-    device: str
-    text: str
-    began: int
-    ended: int
 
 
 @dataclass(frozen=True, slots=True)

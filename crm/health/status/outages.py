@@ -12,6 +12,7 @@ from typing import Final
 from agents.common import known_agents
 from agents.runner.diagnosis.hints import reported_error
 from crm.admin.commands.resources import Cleanup, Clear
+from crm.health.absence import requests_for
 from crm.health.finding import Finding
 from crm.health.remedy import Step, on_nodes
 from crm.health.row import Effect, Health, Level
@@ -176,7 +177,7 @@ def _lost_since(status: ClusterStatus, node: NodeStatus, down_s: int) -> int:
 
     Earlier losses do not count. Nor does one that was over long before the service failed or stopped (`down_s`).
     """
-    events = [each for each in status.fencing if each.target == node.name]
+    events = requests_for(status.fencing, node.name)
     done = max((place for place, each in enumerate(events) if each.outcome == "done"), default=-1)
     if done + 1 < len(events):
         return events[done + 1].began

@@ -12,11 +12,12 @@ from crm.admin.verbs.constraints.bans import read_bans
 from crm.admin.verbs.replicas import replication
 from crm.cib import xml
 from crm.cib.records import acceptances
+from crm.health.absence import history_in
 from crm.health.checks.results import Results
 from crm.health.row import Health
 from crm.health.status import conditions, last_served, maintenance_pages, notices, standby, updating
 from crm.health.status.missing_address import missing_address
-from crm.health.status.model import Cause, ClusterStatus, Daemon, FailCount, Failure, Fencing, NodeStatus
+from crm.health.status.model import Cause, ClusterStatus, Daemon, FailCount, Failure, NodeStatus
 from crm.health.status.resources import Resources, is_internal
 from crm.health.status.services import health
 from crm.health.status.verdict import judged
@@ -87,7 +88,7 @@ def of_state(
         bans=tuple(read_bans(cib, now)),
         failures=tuple(_failures(state, set(down))),
         fail_counts=tuple(_fail_counts(state)),
-        fencing=tuple(_fencing(about)),
+        fencing=tuple(history_in(about)),
         update=updating.read(state, about),
         daemons=tuple(_daemons(about)),
         standbys=() if about.get("restricted") else tuple(replication.read(state, about)),
@@ -241,24 +242,6 @@ def _fail_counts(state: ClusterState) -> list[FailCount]:
             until = counts.allowed_again(rsc, node) if banned else 0
             found.setdefault((name, node.name), FailCount(name, node.name, show_score(count), threshold, banned, until))
     return list(found.values())
-
-
-def _fencing(about: Mapping[str, Any]) -> list[Fencing]:
-    history = (about.get("fencing") or {}).get("history") or ()
-    return [
-        Fencing(
-            str(item.get("target", "")),
-            str(item.get("action", "")),
-            str(item.get("outcome", "")),
-            str(item.get("reason", "")),
-            str(item.get("device", "")),
-            str(item.get("text", "")),
-            int(item.get("began") or 0),
-            int(item.get("ended") or 0),
-        )
-        for item in history
-        if isinstance(item, Mapping)
-    ]
 
 
 def _daemons(about: Mapping[str, Any]) -> list[Daemon]:

@@ -11,13 +11,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from crm.admin.commands.resources import Cleanup, start
+from crm.health import absence
 from crm.health.codes import Code
 from crm.health.finding import Finding, Verdict, worst_first
 from crm.health.remedy import Remedy, Step
 from crm.health.row import Effect, Health, Level
 from crm.health.status.assessment import assessed
 from crm.health.status.members import daemon_down
-from crm.health.status.model import SEVERAL_NODES, ClusterStatus, NodeStatus, ResourceStatus
+from crm.health.status.model import SEVERAL_NODES, ClusterStatus, Fencing, NodeStatus, ResourceStatus
 from crm.health.status.outages import AWAY, MADE_BY_RESOURCES, failed_before, outage, steps_of, waits_for
 from crm.health.status.services import (
     MAX_NAMED,
@@ -153,12 +154,15 @@ def bring_back(status: ClusterStatus, away: Sequence[NodeStatus]) -> tuple[str, 
     )
 
 
+def fencing_of(status: ClusterStatus, node: NodeStatus) -> Fencing | None:
+    """Return the fencing or the confirmation that explains why a node is away."""
+    return absence.explanation(status.fencing, node.name, is_off=node.state == "offline")
+
+
 def why_absent(status: ClusterStatus, node: NodeStatus) -> str:
     """Return a sentence that says why a node is lost or offline."""
     word = "lost" if node.state == "UNCLEAN" else "offline"
-    fenced = next(
-        (each for each in reversed(status.fencing) if each.target == node.name and each.outcome == "done"), None
-    )
+    fenced = fencing_of(status, node)
     if fenced is None:
         return f"{node.name} is {word}"
     if not fenced.device:

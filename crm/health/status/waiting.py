@@ -25,6 +25,7 @@ from crm.admin.verbs.fence.fence_reach import devices_in_words
 from crm.admin.verbs.tickets import tickets_in
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration
 from crm.core.fencing.review import PERSON, out_of_reach
+from crm.health.absence import Fencing, history_in, requests_for
 from crm.health.remedy import line_of
 from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Node, Primitive
@@ -91,7 +92,7 @@ def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) 
     configuration = read_configuration(cib, {}, state.now)
     away = [node.name for node in state.nodes if not node.online]
     unreachable = out_of_reach(configuration, away)
-    history: Sequence[Mapping[str, Any]] = (about.get("fencing") or {}).get("history") or ()
+    history = history_in(about)
     for node in lost:
         if node.name in unreachable and (device := stopped_device(cib, state, node.name)):
             text = f"{node.name} must be fenced, and its device {device} is stopped (target-role)"
@@ -120,15 +121,17 @@ def _fencing_of(
     node: Node,
     state: ClusterState,
     configuration: FenceConfiguration,
-    history: Sequence[Mapping[str, Any]],
+    history: Sequence[Fencing],
     *,
     possible: bool,
 ) -> Waiting | None:
     name = node.name
     command, condition = ConfirmOff(name), f"only if you {SURE} that {name} is off"
-    attempts = _since_success([each for each in history if each.get("target") == name])
-    failed = [each for each in attempts if each.get("outcome") == FAILED]
-    since = int(attempts[0].get("began") or 0) if attempts else 0
+    # A living node that has to be fenced is in no absence, and each new member sees it join.
+    own = [each for each in history if each.target == name] if node.online else requests_for(history, name)
+    attempts = _since_success(own)
+    failed = [each for each in attempts if each.outcome == FAILED]
+    since = attempts[0].began if attempts else 0
     if not possible:
         devices = devices_in_words(configuration)
         return Waiting(
@@ -141,7 +144,7 @@ def _fencing_of(
     if not failed:
         return None
     last = failed[-1]
-    device, words = str(last.get("device") or ""), _plain(str(last.get("text") or "no reason given").strip())
+    device, words = last.device, _plain((last.text or "no reason given").strip())
     times = f"{len(failed)} attempts have failed" if len(failed) > 1 else "the first attempt has failed"
     text = f"{name} must be fenced, and {times}: {f'{device}: ' if device else ''}{words}"
     return Waiting("fencing", text, command, condition, (name,), since, device)
@@ -161,9 +164,9 @@ def _plain(words: str) -> str:
     )
 
 
-def _since_success(events: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+def _since_success(events: Sequence[Fencing]) -> list[Fencing]:
     """Return the requests after the last one that succeeded."""
-    done = [place for place, each in enumerate(events) if each.get("outcome") == DONE]
+    done = [place for place, each in enumerate(events) if each.outcome == DONE]
     return list(events[done[-1] + 1 :] if done else events)
 
 

@@ -71,7 +71,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     from crm.health.status import last_served
     from crm.health.status.headline import shown_notices, stopped_service
     from crm.health.status.read import of_state
-    from crm.health.status.verdict import absent, why_absent
+    from crm.health.status.verdict import absent, fencing_of, why_absent
 
     status = of_state(state, cib, about)
     online = sum(node.state not in ("offline", "UNCLEAN", "pending") for node in status.nodes)
@@ -87,7 +87,6 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     urgent = [each for each in notices if each.level is Level.ERROR or (down and each.text == down.cause)]
     others = [each for each in notices if each not in urgent]
     first = [line for notice in urgent for line in _notice(notice)]
-    fenced = {each.target for each in status.fencing if each.outcome == "done"}
     return [
         *first,
         *([""] if first else []),
@@ -95,7 +94,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         "",
         f"health: {status.verdict.summary}",
         " · ".join(parts),
-        *(f"  {why_absent(status, node)}." for node in absent(status) if node.name in fenced),
+        *(f"  {why_absent(status, node)}." for node in absent(status) if fencing_of(status, node)),
         *(line for notice in others for line in _notice(notice)),
         *(f"  {line}" for line in migrations.under_way(state.all_resources)),
         *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),

@@ -140,6 +140,11 @@ class Cluster:
     def new_fencing(self, n: int) -> Fencing:
         return Fencing(cast(Runner, _Runner(self, f"n{n}")), self.peers[n], self.sees[n])
 
+    def restart(self, n: int) -> None:
+        self.gone.append(self.fencing[n])
+        self.peers[n] = Peers(self.wire(n))
+        self.fencing[n] = self.new_fencing(n)
+
     def wire(self, sender: int) -> Callable[[int, bytes], None]:
         def send(to: int, payload: bytes) -> None:
             if {sender, to} <= self.here:
@@ -152,9 +157,8 @@ class Cluster:
         present = tuple(Member(n, f"n{n}", life if n == 2 else 1) for n in members)
         if 2 in members and life != self.lived:
             # A new incarnation has a new daemon.
-            self.lived, self.peers[2] = life, Peers(self.wire(2))
-            self.gone.append(self.fencing[2])
-            self.fencing[2] = self.new_fencing(2)
+            self.lived = life
+            self.restart(2)
         joined = tuple(member for member in present if member not in before)
         self.view = View(ViewId(sequence, 1), present, frozenset(members), True, "", joined)
         self.here = set(members)

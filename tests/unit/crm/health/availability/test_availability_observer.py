@@ -28,12 +28,13 @@ class Member:
     def __init__(self, name: str = "n1") -> None:
         self.cib, self.now_ms, self.group, self.quorate = xml.parse(CIB), NOON, frozenset(("n1", "n2")), True
         self.witness = PieceRecorder(NOON)
+        self.fencings: list[dict[str, object]] = []
         self.lookout = AvailabilityObserver(name, 2000, self.witness, self.situation)
         self.step(*(status.NodeState(each[1], each, True, "online", "member", "member") for each in self.group))
 
     def situation(self) -> Situation:
         history = partial(status.lrm_resource, self.cib)
-        return Situation(self.cib, history, frozenset(("r1",)), self.group, self.quorate, synced=True)
+        return Situation(self.cib, history, frozenset(("r1",)), self.group, self.quorate, True, lambda: self.fencings)
 
     def step(self, *updates: status.Update) -> Member:
         self.lookout.on_status(status.apply(self.cib, updates))
@@ -106,6 +107,22 @@ def test_a_demotion_that_outruns_the_monitor_is_a_failure(witness: str, conditio
 def test_a_lost_node_is_unknown_until_it_is_fenced() -> None:
     assert on_n2().lose("n2").step().story() == "-U???"
     assert on_n2().lose("n2").fence("n2").do("n1", "start").story() == "-UDDDU"
+
+
+@pytest.mark.parametrize(
+    ("entry", "reason"),
+    [
+        ({}, "n2 was lost and fenced"),
+        ({"device": ""}, "n2 was lost and confirmed to be off"),
+        ({"outdated": True}, "n2 was lost"),
+        ({"action": "on"}, "n2 was lost"),
+    ],
+)
+def test_only_the_fencing_of_this_absence_is_a_reason(entry: dict[str, object], reason: str) -> None:
+    member = on_n2().lose("n2")
+    member.fencings = [{"target": "n2", "action": "off", "outcome": "done", "device": "power"} | entry]
+    spans = record.spans(member.fence("n2").pieces())["web"]
+    assert [each.why.text for each in spans if each.state == "down"] == [reason]
 
 
 def test_without_fencing_a_lost_node_counts_as_off() -> None:
