@@ -88,7 +88,7 @@ def test_a_fence_device_that_both_sides_of_a_split_have_started_still_fences() -
         world.run_for(3_000)
         world.network.heal()
         world.run_for(10_000)
-        assert "kept_stopped" not in world.watch.counts.events
+        assert not {"kept_stopped", "ran_twice"} & set(world.watch.counts.events)
         boots = world.boxes[3].boots
         world.cut_power(3)
         world.run_for(20_000)
@@ -97,3 +97,13 @@ def test_a_fence_device_that_both_sides_of_a_split_have_started_still_fences() -
     configured = configuration(primitive("p0"))
     configured.options["no-quorum-policy"] = "freeze"
     assert play(story, configured).failure == "", f"seed {seed_for(3)}"
+
+
+def test_a_double_start_is_an_event() -> None:
+    def story(run: course.Course) -> None:
+        assert "ran_twice" not in run.world.watch.counts.events
+        start_by_hand(run)
+        run.world.run_for(5_000)
+        assert run.world.watch.counts.events["ran_twice"] == 1
+
+    assert play(story, configuration(primitive("p0"))).failure == "", f"seed {seed_for(3)}"

@@ -125,6 +125,8 @@ class Coordinator:
     """When fencing is tried again after `fencing-max-attempts` have failed."""
     _rounds: DecisionLimit = field(default_factory=DecisionLimit)
     _looking: reprobes.Reprobes = field(default_factory=reprobes.Reprobes)
+    _double_runs: dict[str, list[str]] = field(default_factory=dict)
+    """Those of the last transition. One that the cluster may not end is recorded only once."""
     _again_ms: int | None = None
     """When a plan that has failed is tried again."""
     _setback: int = 0
@@ -434,6 +436,10 @@ class Coordinator:
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", {**fields, "decided": decided}, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
+        known, self._double_runs = self._double_runs, graph.double_runs
+        for resource, nodes in self._double_runs.items():
+            if known.get(resource) != nodes:
+                effects.append(Record("ran_twice", {"resource": resource, "nodes": nodes}, causal.name_of(causes)))
         for resource in graph.keep_stopped:
             effects += [Record("kept_stopped", {"resource": resource}, causal.name_of(causes)), Disable(resource)]
         if self._need is not None:

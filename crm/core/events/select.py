@@ -64,6 +64,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
             "backing_off",
             "upkeep",
             "kept_stopped",
+            "ran_twice",
             "maintenance_ending",
             "spare_checked",
         )

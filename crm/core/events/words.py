@@ -35,6 +35,7 @@ _ERRORS: Final = frozenset(
         "action_lost",
         "transition_stuck",
         "interlock",
+        "ran_twice",
     )
 )
 _WARNINGS: Final = frozenset(
@@ -321,6 +322,7 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "fencing_held": lambda r: str(r["text"]),
     "fencing_disproved": lambda r: str(r["text"]),
     "confirmed_off": lambda r: f"{r['by']} confirmed that {r['target']} is off",
+    "ran_twice": lambda r: f"{r['resource']} has run on {' and '.join(r['nodes'])} at the same time",
     "kept_stopped": lambda r: (
         f"{r['resource']} is active on several nodes, and stays stopped (multiple-active=stop_only); "
         f"check its data, then type: crm resource start {r['resource']}"

@@ -22,6 +22,7 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.linux.durable import write_atomically
 from crm.cib import xml
+from crm.core.events import words
 from crm.core.events.select import Selection
 from crm.daemon.base import clock
 from crm.daemon.base.tasks import Tasks
@@ -98,6 +99,8 @@ class HealthAlerts:
                 self._narrator.work.lost[record["peer"]] = record["time_ms"]
             case "fenced" | "fencing_known" if record["action"] != "on":
                 self._narrator.work.on_fenced(record["target"], record["time_ms"])
+            case "ran_twice" if self._speaks():
+                self._narrator.on_double_run(record["resource"], words.sentence(record), record["time_ms"])
             case "view":
                 for name in record["joined"]:
                     self._narrator.work.on_join(name, record["time_ms"])

@@ -148,7 +148,7 @@ def decide(
         if standing is not None:
             standing.offer(document, epoch_s, transition)
         reasons = fencing_reasons(transition)
-        graph = with_marks(with_reasons(transition.to_xml(), reasons), marks)
+        graph = with_double_runs(with_marks(with_reasons(transition.to_xml(), reasons), marks), transition)
         return OK, with_series(graph, series_of(transition, bool(reasons))).encode()
     except Exception as error:
         return _failed(error)
@@ -180,7 +180,7 @@ def _decide_part(document: bytes, epoch_s: int, standing: IncrementalScheduler) 
         part, marks = with_looks(part, whole=False)
         if marks.added or marks.settled:
             return None
-        return with_series(standing.graph(part), series_of(part, fences=False)).encode()
+        return with_series(with_double_runs(standing.graph(part), part), series_of(part, fences=False)).encode()
     except Exception:
         import logging
 
@@ -276,6 +276,15 @@ def with_reasons(graph: str, reasons: dict[str, str]) -> str:
     if not reasons:
         return graph
     return graph.replace("<transition_graph", f"<transition_graph {attribute('reasons', json.dumps(reasons))}", 1)
+
+
+def with_double_runs(graph: str, transition: Transition) -> str:
+    """Return the graph with the services that run twice at its root, if there are any."""
+    from crm.policy.history.activity import double_runs
+
+    if not (found := double_runs(transition.state)):
+        return graph
+    return graph.replace("<transition_graph", f"<transition_graph {attribute('double-runs', json.dumps(found))}", 1)
 
 
 def with_marks(graph: str, marks: Marks) -> str:

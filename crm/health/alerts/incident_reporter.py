@@ -4,6 +4,7 @@ Theory of operation. The DC compares each picture of the health with the current
 services. Any other finding is told when it has lasted for a while, and again when it becomes worse. What planned work
 or another finding explains is told only if it lasts for `PLANNED_MS`. Each identity has an incident of its own, which
 ends only with the evidence in the picture. An accepted finding keeps its incident, and is silent.
+A double run is told at once, because the cluster usually ends it before the next picture.
 A part of the cluster without quorum tells only that, and a shutdown that is held up.
 
 This class reads no clock. Its times are milliseconds since the epoch.
@@ -24,6 +25,7 @@ from crm.health.alerts.planned_work import BOOT_MS, LASTING_MS, PLANNED_MS, Plan
 from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span
 from crm.health.codes import Code
 from crm.health.finding import Identity
+from crm.health.remedy import Remedy, Step
 from crm.health.row import After, Evidence, Level
 
 LONGEST_MS: Final = 2 * PLANNED_MS
@@ -41,6 +43,12 @@ class IncidentReporter:
         self._incidents = incidents
         self._gaps = gaps
         self._outages = Outages(incidents, gaps, self.work, self.timers)
+        self._double_runs: dict[Problem, int] = {}
+
+    def on_double_run(self, service: str, text: str, at_ms: int) -> None:
+        """Note that a service was found on several nodes. The next picture opens its incident."""
+        remedy = Remedy(Step("Check its data."), Step("What has happened", f"crm events --about {service}"))
+        self._double_runs[Problem(Code.MULTIPLE_ACTIVE, service, Level.ERROR, f"{text}.", remedy)] = at_ms
 
     def pause(self) -> None:
         """Forget how long problems have lasted, because this node does not look at them for now."""
@@ -54,7 +62,11 @@ class IncidentReporter:
         self.timers.on_picture(now_ms)
         self.work.on_picture(picture, now_ms)
         problems = self._without_older(picture)
-        for each in (*self._outages.beginnings(picture), *self._beginnings(picture, problems)):
+        for each in (
+            *self._untold_double_runs(),
+            *self._outages.beginnings(picture),
+            *self._beginnings(picture, problems),
+        ):
             if not (is_muted(each.subject) or (each.node and is_muted(each.node))):
                 # A recipient that fails would hear of that too late.
                 failing = each.subject if each.code == Code.ALERT_FAILED else ""
@@ -102,6 +114,11 @@ class IncidentReporter:
         return list(problems.values())
 
     # --- beginnings --------------------------------------------------------------------------------------------------
+
+    def _untold_double_runs(self) -> list[Incident]:
+        found, self._double_runs, current = self._double_runs, {}, self._incidents.current()
+        news = {each.identity: self._new(each, at_ms) for each, at_ms in found.items() if each.identity not in current}
+        return list(news.values())
 
     def _beginnings(self, picture: HealthSnapshot, problems: Sequence[Problem]) -> Iterator[Incident]:
         current = self._incidents.current()

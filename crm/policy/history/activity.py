@@ -14,9 +14,11 @@ from typing import TYPE_CHECKING
 
 from crm.policy.history.bans import add_score, replace_by_ban
 from crm.policy.history.fencing import container_of
-from crm.policy.model import INFINITY, Cause, Kind, MultipleActive, Needs, Primitive, Role
+from crm.policy.model import INFINITY, Cause, Clone, Kind, MultipleActive, Needs, Primitive, Role
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from crm.policy.model import ClusterState, Node, Resource
 
 
@@ -103,17 +105,48 @@ def to_keep_stopped(state: ClusterState) -> list[str]:
     ]
 
 
+def double_runs(state: ClusterState) -> dict[str, list[str]]:
+    """Return the top-level resources that run on several nodes, or have several primaries, with these nodes.
+
+    This is for people, so it leaves out what only may be active: on a lost node, or after a failed operation.
+    """
+    found: dict[str, set[str]] = {}
+    for rsc in state.all_resources:
+        nodes: set[str] = set()
+        if isinstance(rsc, Clone) and rsc.promotable and rsc.promoted_max == 1:
+            nodes = {name for leaf in rsc.leaves() for name in _proven(state, leaf, leaf.promoted_on)}
+        elif isinstance(rsc, Primitive) and _is_multiply_active(rsc) and _is_one_of_a_kind(rsc):
+            nodes = set() if rsc.is_deleted else _proven(state, rsc, rsc.active_nodes)
+        if len(nodes) > 1:
+            found.setdefault(rsc.outermost.id, set()).update(nodes)
+    return {name: sorted(nodes) for name, nodes in found.items()}
+
+
+def _proven(state: ClusterState, rsc: Primitive, nodes: Sequence[Node]) -> set[str]:
+    if not nodes or rsc.pending_operation is not None:
+        return set()
+    failed = {each.node for each in state.failed_ops if each.resource is rsc} if rsc.failed else ()
+    return {node.name for node in nodes if node.online and not node.unclean and node not in failed}
+
+
+def _is_one_of_a_kind(rsc: Primitive) -> bool:
+    """Return whether a primitive that is active on several nodes was started twice, and must not be.
+
+    A failed live migration is no double start. Neither is a fence device or a connection that both sides of a split
+    have started.
+    """
+    return not (rsc.is_connection or rsc.standard.lower() == "stonith" or (rsc.allow_migrate and rsc.failed))
+
+
 def _needs_disabling(rsc: Primitive) -> bool:
     """Return whether a primitive needs a new target role to stay stopped after `stop_only`.
 
-    An instance of a clone has no target role of its own. A failed live migration is no double start. Neither is
-    a fence device or a connection that both sides of a split have started. The cluster needs them afterwards.
+    An instance of a clone has no target role of its own.
     """
-    if rsc.is_connection or rsc.standard.lower() == "stonith":
+    if not _is_one_of_a_kind(rsc):
         return False
-    migrated = rsc.allow_migrate and rsc.failed
     disabled = rsc.meta.get("target-role", "").lower() == "stopped"
-    return not (migrated or disabled or rsc.removed or rsc.is_internal) and rsc.outermost.kind < Kind.CLONE
+    return not (disabled or rsc.removed or rsc.is_internal) and rsc.outermost.kind < Kind.CLONE
 
 
 def _apply_policy(state: ClusterState, rsc: Primitive) -> None:

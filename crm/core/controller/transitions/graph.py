@@ -148,6 +148,11 @@ class Graph:
         """The primitives that `multiple-active=stop_only` stops, and that must not start again."""
         return self.attributes.get("keep-stopped", "").split()
 
+    @property
+    def double_runs(self) -> dict[str, list[str]]:
+        """The services that run on several nodes, with these nodes."""
+        return dict(json.loads(self.attributes.get("double-runs", "{}")))
+
 
 def parse(data: bytes | str | etree._Element) -> Graph:
     """Return the graph in an XML text. Raise GraphError if it is invalid."""

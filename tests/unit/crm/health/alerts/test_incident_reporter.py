@@ -124,6 +124,21 @@ def test_a_finding_has_to_last_and_is_told_once_for_all_its_subjects() -> None:
     assert dc.tells(GOOD, 10) == ["Resolved after 60 s: No device."]
 
 
+def test_a_double_run_is_told_although_no_picture_shows_it() -> None:
+    dc, text = Member(), "shop has run on n1 and n2 at the same time"
+    dc.narrator.on_double_run("shop", text, dc.now_ms)
+    assert dc.tells(GOOD, 1) == [f"{text}."]
+    assert (dc.sent[0]["code"], dc.sent[0]["severity"]) == ("multiple-active", "error")
+    assert dc.tells(GOOD, 60) == [f"Resolved after 2 s: {text}."]
+
+
+def test_a_double_run_that_lasts_is_one_incident() -> None:
+    dc, picture = Member(), replace(GOOD, problems=(Problem("multiple-active", "shop", "error", "It is active."),))
+    for expected in (["twice."], []):
+        dc.narrator.on_double_run("shop", "twice", dc.now_ms)
+        assert dc.tells(picture, 100) == expected
+
+
 def test_a_deleted_resource_that_has_yet_to_stop_is_no_service() -> None:
     cib = """<cib><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes><resources>
         <primitive id="shop" class="systemd" type="shop"/></resources><constraints/></configuration><status>
