@@ -8,6 +8,7 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `agents.common.formats.replica_status` | what `crm database` reads about a copy |
 | `facts` | what a node notes on its disk, tells the others, and sees of its copy |
 | `rules` | the safety protocol (sans-I/O). Read this first |
+| `comparison` | finds a copy that was set back to a recent snapshot (sans-I/O) |
 | `standby_lag` | finds the standbys that keep up (sans-I/O) |
 | `actions`, `parameters` | the OCF actions. They read `agents.common.formats.monitor_result` |
 | `loop`, `clock`, `decision_log` | the loop of every keeper, its time, and the reasons in its log |

@@ -18,6 +18,7 @@ from agents.keeper import decision_log, rules, stale_record
 from agents.keeper.account import privileged, urgent
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster, NotNow, Replaying, View
+from agents.keeper.comparison import Comparison, with_position
 from agents.keeper.facts import Copy, Report, Stage
 from agents.keeper.files import DECIDED, Notebook
 from agents.keeper.loop import BUSY_S, CALM_S, Loop
@@ -69,6 +70,7 @@ class DatabaseKeeper(Loop):
         self._pending: _Pending | None = None
         self._given_up: MonitorResult | None = None
         self._situation: object = None
+        self._comparison = Comparison(self._me)
         self._changed_s = self._clock.steady_s()
 
     @abstractmethod
@@ -117,9 +119,9 @@ class DatabaseKeeper(Loop):
 
         self._decide("condition", (condition, score, known.record), reason)
 
-    def _report(self, view: View, known: Knowledge, condition: Condition) -> Report:
+    def _report(self, view: View, known: Knowledge, condition: Condition, copy: Copy) -> Report:
         notes = self._notebook.notes
-        return Report(
+        report = Report(
             notes.record,
             notes.floor,
             known.informed,
@@ -130,6 +132,7 @@ class DatabaseKeeper(Loop):
             unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
             unready=rules.is_unready(condition, view.reports),
         )
+        return with_position(report, self._me, known, notes, copy, condition)
 
     def _notice(self, *situation: object) -> None:
         """Let the next rounds follow sooner if the situation has changed."""
@@ -143,6 +146,7 @@ class DatabaseKeeper(Loop):
         known = rules.know(self._me, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
         if view.void:
             known = stale_record.doubt(self._me, known, notes, view.nodes, view.reports)
+        known = self._comparison.add_to(known, view.reports, self._clock.steady_s())
         return known._replace(outranked=True) if view.restored - {self._me} and not known.source else known
 
     def _is_chosen(self, view: View, known: Knowledge) -> bool:

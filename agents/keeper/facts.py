@@ -141,6 +141,7 @@ class Report(NamedTuple):
     offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs. `replaying`: it
     works on WAL that it has received, and can pass that on only afterwards. `database`: the identifier of its data;
     None from an earlier version. `unready`: it cannot vote yet, so nobody should begin an election that needs it.
+    `reached`: the position of an entitled copy while no primary serves. `rising`: that may not be its end yet.
     """
 
     record: ReplicationRecord | None = None
@@ -159,6 +160,8 @@ class Report(NamedTuple):
     replaying: bool = False
     database: str | None = None
     unready: bool = False
+    reached: Position = NOWHERE
+    rising: bool = False
 
 
 class Copy(NamedTuple):
@@ -234,6 +237,8 @@ def parse_report(text: str) -> Report | None:
         vote = _vote(each["vote"]) if each.get("vote") else None
         report = report._replace(database=each.get("database"), unready=bool(each.get("unready")))
         report = report._replace(pulse=str(each.get("pulse", "")), replaying=bool(each.get("replaying")))
+        reached = Position(*map(int, each.get("reached", NOWHERE)))
+        report = report._replace(reached=reached, rising=bool(each.get("rising")))
         return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
     except (KeyError, TypeError, ValueError):
         return None

@@ -20,6 +20,7 @@ record's standbys lack an acknowledged write. So among one more than that, the c
 The record in the CIB can be old, after a restored backup or when a node starts alone. So each node also notes the last
 agreed record on its disk, and reports it. Only an entitled node writes the next record. So a record is the last one if
 none of its nodes knows a later one. Data can be old, too, if somebody has restored them. The floor shows that.
+It is some seconds old, so copies that start without a primary also compare their positions (`comparison`).
 
 A copy that was writable without the cluster is a stranger, unless it is the last primary. It is never promoted, and its
 data are kept. `is_superseded` alone decides which data may be deleted.
@@ -32,7 +33,7 @@ from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
 from agents.common.formats.replication_record import PROMOTABLE, Condition, ReplicationRecord
-from agents.keeper.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source, Surplus, Vote
+from agents.keeper.facts import NOWHERE, Copy, Hold, Notes, Past, Position, Report, Source, Surplus, Vote
 
 NOBODY: Final = "(no standby)"
 """A name that no standby has. A commit that waits for it is not acknowledged."""
@@ -99,7 +100,8 @@ class Knowledge(NamedTuple):
     `informed`: there is no later record. `agreed`: the CIB has it, and its writer has seen the write succeed.
     `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair. `outranked`: the
     database has to go on from another copy. `replaceable`: another copy is fit for a promotion. `voters`: the other
-    nodes that run a sound copy, and can answer a ballot.
+    nodes that run a sound copy, and can answer a ballot. `ahead`: the furthest position of the copies with which
+    this one is compared. `patient`: it still waits for them. `rising`: one of them may get further.
     """
 
     record: ReplicationRecord | None
@@ -111,6 +113,9 @@ class Knowledge(NamedTuple):
     outranked: bool = False
     replaceable: bool = False
     voters: frozenset[str] = frozenset()
+    ahead: Position = NOWHERE
+    patient: bool = False
+    rising: bool = False
 
 
 def binds(nodes: Collection[str], present: Collection[str], off: Collection[str]) -> bool:
@@ -227,15 +232,33 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
     if copy.position.timeline < known.floor.timeline or shared < known.floor.lsn or copy.position < past.end:
         # A primary must stop counting on it at once. Streaming would soon hide that its data were set back.
         return Condition.RECOVERING if copy.rereading and not known.source else Condition.OLD
+    return _of_sound_copy(me, known, known.record, past, copy)
+
+
+def _of_sound_copy(me: str, known: Knowledge, record: ReplicationRecord, past: Past, copy: Copy) -> Condition:
+    """Return the condition of an entitled copy that has reached the floor."""
+    is_behind = _end(past, copy) < known.ahead
+    if is_behind and me == record.primary:
+        # A primary sends only what is on its disk. So it was set back, if a standby has more.
+        return Condition.RECOVERING if copy.rereading else Condition.OLD
     if not known.informed:
         return Condition.UNINFORMED
     if known.outranked:
         return Condition.OUTRANKED
-    if not is_covered(known.record, {me, *known.voters}):
+    if not is_covered(record, {me, *known.voters}):
         return Condition.UNCONFIRMED
+    if known.patient and (known.rising or is_behind):
+        # A standby cannot tell whether it was set back, or only lacks commits of which no client was told.
+        return Condition.RECOVERING
     if past.failed or copy.full:
         return Condition.FULL if copy.full else Condition.UNPROVEN
     return Condition.LAGGING if copy.lagging else Condition.ENTITLED
+
+
+def _end(past: Past, copy: Copy) -> Position:
+    """Return the end of a copy's WAL. The position of a server that stays shut down is that of its last record."""
+    timeline, lsn = copy.position or NOWHERE
+    return Position(timeline, max(copy.received, lsn + (CHECKPOINT_BYTES if copy.position == past.end else 0)))
 
 
 def is_covered(record: ReplicationRecord, nodes: Collection[str]) -> bool:

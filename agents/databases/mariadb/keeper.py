@@ -165,7 +165,7 @@ class Keeper(DatabaseKeeper):
         instance, notes, primary, seen = self._instance, self._folder.notes, self._primary, self._instance.seen
         condition = self._condition(view, known)
         score = NEVER if self._pending and self._is_outpaced(view, known) else rules.score(self._me, known, condition)
-        report = self._report(view, known, condition)
+        report = self._report(view, known, condition, instance.copy)
         end = facts.position(seen.received) if seen and instance.copy.position else None
         report = report._replace(
             broken=report.broken or instance.is_mute or notes.past.restoring,

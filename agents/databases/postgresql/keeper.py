@@ -178,7 +178,7 @@ class Keeper(DatabaseKeeper):
         condition = self._condition(view, known)
         score = rules.score(self._me, known, condition)
         unreplayed_end = instance.end if instance.copy.unreplayed else None  # A drained copy may have a fragment.
-        report = self._report(view, known, condition)._replace(
+        report = self._report(view, known, condition, instance.copy)._replace(
             source=primary.source if primary and score != NEVER else None,
             rogue=instance.is_writable and self._refusal is not None,
             database=instance.copy.database,
@@ -323,6 +323,8 @@ class Keeper(DatabaseKeeper):
             self._work(view, known)
             raise NotNow("PostgreSQL is starting")
         if rules.score(self._me, known, condition := self._condition(view, known)) == NEVER:
+            if condition is Condition.RECOVERING and known.patient:
+                raise NotNow("it is being compared with the other copies")
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         self._promotion.prepare(chosen=chosen)
         votes = None

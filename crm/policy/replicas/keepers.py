@@ -148,7 +148,7 @@ def without_primary(state: ClusterState, name: str, running: Collection[Node]) -
     return (
         needed
         + (f"Let {name} run on {absent} again. " if absent else "")
-        + "If these data are gone for good, see crm database restore in crm help agents/postgresql."
+        + "If these data are gone for good, see crm help database restore."
     )
 
 

@@ -1,0 +1,88 @@
+"""A copy that was set back to a snapshot younger than the floor is found by a comparison with the others."""
+
+import pytest
+
+from agents.common.formats.replication_record import Condition, ReplicationRecord
+from agents.keeper import facts, rules
+from agents.keeper.comparison import PATIENCE_S, Comparison, with_position
+from agents.keeper.facts import NOWHERE, Copy, Notes, Past, Position, Report, Source
+from agents.keeper.rules import Knowledge
+
+PAIR = ReplicationRecord("db", 7, 3, "n1", ("n2",), True)
+KNOWN = Knowledge(PAIR, Position(1, 100), True, True, None, frozenset())
+NOTES = Notes(PAIR, era=7)
+RUNNING = Report(PAIR, running=True)
+
+
+def copy_at(lsn: int, **more: object) -> Copy:
+    return Copy("db", Position(1, lsn), lsn)._replace(**more)
+
+
+def report_of(node: str, copy: Copy, notes: Notes = NOTES, report: Report = RUNNING) -> dict[str, Report | None]:
+    told = with_position(report, node, KNOWN, notes, copy, Condition.ENTITLED)
+    return {node: facts.parse_report(facts.text_of(told))}
+
+
+class Keeper:
+    def __init__(self, me: str, copy: Copy, notes: Notes = NOTES) -> None:
+        self.me, self.copy, self.notes, self.comparison = me, copy, notes, Comparison(me)
+
+    def hears(self, reports, now_s: float = 0, known: Knowledge = KNOWN) -> Condition:
+        return rules.condition(self.me, self.comparison.add_to(known, reports, now_s), self.notes, self.copy)
+
+
+def test_a_last_primary_with_less_than_its_standby_is_old_even_when_that_stops():
+    n1 = Keeper("n1", copy_at(500))
+    assert n1.hears(report_of("n2", copy_at(501))) is Condition.OLD
+    assert n1.hears({"n2": Report(PAIR)}, 10 * PATIENCE_S) is Condition.OLD
+    assert (
+        Keeper("n2", copy_at(501)).hears(report_of("n1", n1.copy, report=RUNNING._replace(broken=True))) == "entitled"
+    )
+
+
+@pytest.mark.parametrize("lsn", [400, 500])
+def test_after_an_ordinary_boot_the_last_primary_is_entitled_at_once(lsn):
+    assert Keeper("n1", copy_at(500)).hears(report_of("n2", copy_at(lsn))) is Condition.ENTITLED
+
+
+def test_a_primary_that_still_replays_is_not_old():
+    assert Keeper("n1", copy_at(500, rereading=True)).hears(report_of("n2", copy_at(600))) is Condition.RECOVERING
+
+
+def test_the_checkpoint_of_a_shutdown_is_no_difference():
+    n1 = Keeper("n1", copy_at(500), NOTES._replace(past=Past(end=Position(1, 500))))
+    assert n1.hears(report_of("n2", copy_at(620))) is Condition.ENTITLED
+
+
+@pytest.mark.parametrize(
+    ("me", "other"),
+    [
+        ("n1", report_of("n2", copy_at(400, rereading=True))),
+        ("n2", report_of("n1", Copy("db"))),
+        ("n2", report_of("n1", copy_at(600))),
+    ],
+    ids=["the standby replays", "the primary starts", "the primary has more"],
+)
+def test_a_copy_waits_for_the_other_one_but_not_for_ever(me, other):
+    keeper = Keeper(me, copy_at(500))
+    assert [keeper.hears(other, now_s) for now_s in (0, PATIENCE_S)] == [Condition.RECOVERING, Condition.ENTITLED]
+
+
+def test_a_standby_that_has_seen_its_primary_serve_takes_over_at_once():
+    n2 = Keeper("n2", copy_at(500))
+    n2.hears({}, known=KNOWN._replace(source=Source(Position(1, 500), (), 0, ("n2",), True)))
+    assert n2.hears(report_of("n1", copy_at(600))) is Condition.ENTITLED
+
+
+@pytest.mark.parametrize(
+    "notes",
+    [NOTES._replace(era=6), NOTES._replace(past=Past(outside=True)), NOTES._replace(past=Past(failed=True))],
+    ids=["another era", "written by hand", "failed promotion"],
+)
+def test_a_copy_with_wal_of_its_own_tells_no_position(notes):
+    assert report_of("n2", copy_at(900), notes)["n2"].reached == NOWHERE
+
+
+def test_neither_an_earlier_version_nor_another_record_holds_the_primary_up():
+    earlier = report_of("n2", copy_at(900), report=RUNNING._replace(record=PAIR._replace(serial=2)))
+    assert [Keeper("n1", copy_at(500)).hears(each) for each in ({"n2": RUNNING}, earlier)] == ["entitled"] * 2
