@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -15,7 +14,7 @@ from conftest import LabCluster
 
 from agents.common.formats import mirror_attributes, replication_lag
 from crm.admin.verbs.replicas import catching_up
-from crm.shell.lab import cluster, disk
+from crm.shell.lab import cluster
 from data_faults import plans
 from data_faults.plans import Step
 from data_faults.services import Service, sh
@@ -118,9 +117,6 @@ class FolderTrial(Trial):
             "standby": lambda node: self._crm(node, f"--force --wait node standby {node}"),
             "online": self._online,
             "serve-by-hand": self._serve_by_hand,
-            "snapshot": self._snapshot,
-            "roll-back": self._roll_back,
-            "roll-back-stopped": self._roll_back_stopped,
             "unmirror": self._unmirror,
         }
 
@@ -211,35 +207,27 @@ class FolderTrial(Trial):
         self._stop_all(serve)
         self._choose_if_asked()
 
-    def _snapshot(self, node: str) -> None:
-        lab = self._site.lab
-        top, image = f"/proc/{lab.ask('status')['nodes'][node]['pid']}/root{disk.TOP}", lab.lab.disk(node)
-        sync = ["sync", "--file-system", top]
-        subprocess.run(sync, check=True)  # so that the pause is short
-        lab.ask("pause", node=node)
-        try:
-            subprocess.run(sync, check=True)
-            subprocess.run(["cp", image, image.with_name("snapshot")], check=True)
-        finally:
-            lab.ask("resume", node=node)
-
     def _put_snapshot_back(self, node: str) -> None:
         """Replace the node's disk. That destroys the files that no other node has."""
-        site, image = self._site, self._site.lab.lab.disk(node)
-        site.lab.ask("power-off", node=node)
-        image.with_name("snapshot").replace(image)
+        super()._put_snapshot_back(node)
+        site = self._site
         writes = site.clients.writes[:]
         elsewhere = {key for other in self._nodes if other != node for key in self._on_disk(other)}
         site.missed.update(each.key for each in recording.lost(writes, elsewhere))
 
-    def _roll_back(self, node: str) -> None:
-        self._put_snapshot_back(node)
-        self._site.boot(node)
-        self._await_all_nodes()
-        self._site.lab.wait_idle(node)
-
     def _roll_back_stopped(self, node: str) -> None:
-        self._stop_all(lambda: self._put_snapshot_back(node))
+        super()._roll_back_stopped(node)
+        self._choose_if_asked()
+
+    def _roll_back_cut(self, node: str) -> None:
+        site = self._site
+        self._promised = self._promised or self._shown()
+        # Only a running node shows its files.
+        elsewhere = {key for other in self._nodes if other != node for key in self._on_disk(other)}
+        site.power_cut()
+        super()._put_snapshot_back(node)
+        site.missed.update(each.key for each in recording.lost(site.clients.writes[:], elsewhere))
+        self._boot_first(node)
         self._choose_if_asked()
 
     def _on_disk(self, node: str) -> set[str]:

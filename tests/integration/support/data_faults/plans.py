@@ -63,8 +63,9 @@ CHORES = {
 """Ordinary work, which may raise no alarm."""
 BY_HAND = {
     "serve-by-hand:N": "folders: stop the cluster, serve on the node by hand, delete a file, and start the cluster",
-    "roll-back:N": "folders: shut the node down, and boot it from its snapshot",
-    "roll-back-stopped:N": "folders: the same while the whole cluster is stopped",
+    "roll-back:N": "shut the node down, and boot it from its snapshot",
+    "roll-back-stopped:N": "the same while the whole cluster is stopped",
+    "roll-back-cut:N": "the same after a power cut of all nodes",
     "unmirror:N": "folders: apply a configuration from before the mirror, and move the service to the node",
 }
 SITE_ACCIDENTS = {
@@ -102,7 +103,8 @@ OTHERS = {
     "follows:N": "wait until the standby has a new write",
     "entitled:N": "wait until the status calls the standby current",
     "shorten-promotion": "MariaDB: give a promotion less time than a long statement needs",
-    "snapshot:N": "folders: copy the disk of the running node",
+    "snapshot:N": "copy the disk of the running node",
+    "snapshot-data:N": "the same without Vigil's state, as if the data had a disk of their own",
     "served": "wait until a node acknowledges writes",
     "left:N": "half dead: wait until another node acknowledges writes at the address",
     "stays:S": "half dead: expect that nothing is fenced or promoted for these seconds",
@@ -135,7 +137,17 @@ PATTERNS = (
     "rehearse {loss}:0 compare heal wait:{later} {accident}:{any} wait:{moment}",
     "rehearse crash:{any} compare power-cut boot:{any} wait:{later}",
 )
+SNAPSHOTS = (
+    "snapshot:0 wait:2 roll-back:0",
+    "snapshot:{standby} wait:2 roll-back:{standby} {loss}:0 wait:{later}",
+    "snapshot:0 wait:2 roll-back-stopped:0",
+    "snapshot-data:{standby} wait:2 roll-back-cut:{standby}",
+)
+SET_BACK_IN_A_CUT = "snapshot-data:0 wait:2 roll-back-cut:0"
+"""MariaDB then waits for a person, because a power cut can cost its standby the end of the relay log."""
 ADMINISTERED = (
+    *SNAPSHOTS,
+    SET_BACK_IN_A_CUT,
     "restart-by-hand:{any}",
     "promote-by-hand:{standby}",
     "change-limits power-cut",
@@ -147,7 +159,7 @@ ADMINISTERED = (
     "copy-anew:{standby} recovered power-cut",
 )
 MARIADB = (
-    *(each for each in ADMINISTERED if not each.startswith(("change-limits", "hang-archive"))),
+    *(each for each in ADMINISTERED if not each.startswith(("change-limits", "hang-archive", SET_BACK_IN_A_CUT))),
     "write-as-root:{standby}",
     "stop-replication:{standby} wait:{moment} {accident}:0",
     "break-replication:{standby}",
@@ -173,9 +185,8 @@ FOLDERS = (
     "serve-by-hand:0",
     "serve-by-hand:{standby}",
     "snapshot:0 wait:2 standby:{standby} roll-back:0 online:{standby}",
-    "snapshot:0 wait:2 roll-back:0",
-    "snapshot:{standby} wait:2 roll-back:{standby} {loss}:0 wait:{later}",
-    "snapshot:0 wait:2 roll-back-stopped:0",
+    *SNAPSHOTS,
+    SET_BACK_IN_A_CUT,
     "empty-queue switchover:{standby}",
     "empty-queue standby:0 served online:0",
     "rotate-logs switchover:{standby} rotate-logs",

@@ -18,7 +18,7 @@ import recording
 from recording import Write
 
 from crm.shell.lab import cluster
-from data_faults import plans
+from data_faults import plans, snapshots
 from data_faults.checks import Check, Wrong
 from data_faults.clients import ADDRESS
 from data_faults.plans import Step
@@ -117,6 +117,7 @@ class Trial:
         self._result = Result()
         self._nodes: list[str] = []
         self._rehearsal = ""
+        self._only_data = False
         self._last_accident = ("", "")
         self._background: list[threading.Thread] = []
         self._afterwards: list[str] = []
@@ -196,6 +197,11 @@ class Trial:
             "begin-switchover": self._begin_switchover,
             "update": self._update,
             "stop-all": self._stop_all,
+            "snapshot": partial(self._snapshot, only_data=False),
+            "snapshot-data": partial(self._snapshot, only_data=True),
+            "roll-back": self._roll_back,
+            "roll-back-stopped": self._roll_back_stopped,
+            "roll-back-cut": self._roll_back_cut,
             "wait": time.sleep,
             "boot": site.boot,
             "heal": site.heal,
@@ -307,6 +313,32 @@ class Trial:
     def _await_all_nodes(self) -> None:
         site = self._site
         await_none(site, Check.HEALING, lambda: "" if site.lab.online() == set(site.nodes) else "a node does not join")
+
+    # --- snapshots ----------------------------------------------------------------------------------------------------
+
+    def _snapshot(self, node: str, *, only_data: bool) -> None:
+        self._only_data = only_data
+        snapshots.take(self._site, node)
+
+    def _put_snapshot_back(self, node: str) -> None:
+        snapshots.put_back(self._site, node, only_data=self._only_data)
+
+    def _roll_back(self, node: str) -> None:
+        self._put_snapshot_back(node)
+        self._boot_first(node)
+
+    def _roll_back_stopped(self, node: str) -> None:
+        self._stop_all(lambda: self._put_snapshot_back(node))
+
+    def _roll_back_cut(self, node: str) -> None:
+        self._site.power_cut()
+        self._roll_back(node)
+
+    def _boot_first(self, node: str) -> None:
+        self._site.boot(node)
+        self._site.heal()
+        self._await_all_nodes()
+        self._site.lab.wait_idle(node)
 
     # --- what Vigil says ----------------------------------------------------------------------------------------------
 
