@@ -123,3 +123,26 @@ def test_a_day_of_planned_work_crashes_and_lost_quorum(site: Site) -> None:
     site.hears(f"{last} has no quorum. shop is down")
     site.revive(second, dc)
     site.hears("The cluster has quorum again", f"{dc} is no longer missing", RUNS)
+
+
+@pytest.mark.extended
+def test_a_split_without_fencing_is_told_as_a_double_run_and_not_as_the_earlier_fencing(site: Site) -> None:
+    chat = site.lab.folder / "shared/chat"
+
+    def hears(text: str) -> str:
+        site.wait(lambda: chat.exists() and text in chat.read_text(), f"not: {text}", 120)
+        heard = chat.read_text()
+        chat.unlink()
+        return heard
+
+    site.ask("crash", node="n3")
+    assert "n3 is offline: it fell silent and was fenced" in hears("n3 is offline")
+    site.revive("n3")
+    hears("n3 is no longer missing")
+    site.configure("property stonith-enabled=false no-quorum-policy=ignore")
+    site.wait_idle("n1")
+    site.ask("partition", nodes=["n3"])
+    assert "was fenced" not in hears("n3 is offline")
+    site.ask("heal")
+    hears("and n3 at the same time")
+    assert "shop has run on" in site.crm("n1", "events", "--about", "shop").stdout
