@@ -29,6 +29,7 @@ class Unmet(StrEnum):
     TEST_FAILED = "test-failed"
     STATE_STAYS = "state-stays"
     HOST_IN_PATH = "host-in-path"
+    NO_RIGHT = "no-right"
     STARTS_ITSELF = "starts-itself"
     PART_DOWN = "part-down"
     PART_STAYS = "part-stays"

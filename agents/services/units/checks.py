@@ -80,10 +80,19 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     )
     return replace(
         result,
-        obstacles=(*result.obstacles, *named),
-        written=_written(notes, places, [*followed, *provided], is_running=found.running),
+        obstacles=(*result.obstacles, *named, *_without_right(state, followed)),
+        written=_written(notes, places, [*followed, *provided, *state.refused], is_running=found.running),
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
+
+
+def _without_right(state: State, followed: Sequence[str]) -> Iterator[HostProblem]:
+    """Yield the places that follow, although the application has chosen them without the right to write there."""
+    for place in (state.refused[each] for each in followed if each in state.refused):
+        users = " and ".join(place.chosen_by)
+        cause = f"the cluster copies {place.path} and {place.why}, but the user {users} may not write there"
+        remedy = "unless you have chosen this folder yourself, take it out with --no-folder. See"
+        yield HostProblem(Unmet.NO_RIGHT, cause, remedy, "crm help guide/checks", place.path)
 
 
 def _written(notes: Notes, places: Sequence[Place], followed: Sequence[str], *, is_running: bool) -> list[str]:

@@ -21,7 +21,7 @@ from agents.services.units import inspection
 from agents.services.units.facts import Belongings, Place
 from agents.services.units.inspection import Properties
 from agents.services.units.settings import UnitSettings, hosted
-from agents.services.units.state_folders import State
+from agents.services.units.state_folders import MAX_PLACES, State
 from agents.storage.mirror import embedded_databases
 from agents.storage.mirror.scope import is_within
 
@@ -67,6 +67,8 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         ),
         installed=True,
         running=unit.running,
+        refused=[each for each in state.refused.values() if each.firm and not is_in(each.path, followed)][:MAX_PLACES],
+        writers=state.writers(),
     )
 
 

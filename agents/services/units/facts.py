@@ -139,6 +139,8 @@ class Place:
     has_code: bool = False
     stores: Sequence[str] = ()
     is_file: bool = False
+    chosen_by: Sequence[str] = ()
+    """The users whose link, settings or open file has led to it. None of them is root."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,8 +159,13 @@ class Belongings:
     """Such as `TCP 80`."""
     installed: bool = False
     running: bool = False
+    refused: Sequence[Place] = ()
+    """The places to which a link leads, although its user may not write there."""
+    writers: Mapping[str, Sequence[str]] | None = None
+    """The users who may write in each followed place that has files. None: unknown, as on a node of 0.5.0."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Belongings:
-        found: Belongings = known(cls, {**answer, "places": [known(Place, each) for each in answer["places"]]})
+        places = {name: [known(Place, each) for each in answer.get(name, ())] for name in ("places", "refused")}
+        found: Belongings = known(cls, {**answer, **places})
         return found

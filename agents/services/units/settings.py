@@ -51,10 +51,13 @@ class UnitSettings:
         """Return the words of a property, in the whole family."""
         return [word for each in self.family for word in _words(each.get(key, ""))]
 
+    def declared(self, *keys: str) -> list[str]:
+        """Return the folders that systemd makes for the unit, as the unit names them."""
+        return [f"{_MADE[key]}/{each.partition(':')[0]}" for key in keys or _MADE for each in self.listed(key)]
+
     def made(self, *keys: str) -> list[str]:
-        """Return the folders that systemd makes for the unit. Those of a dynamic user are behind links."""
-        names = (f"{_MADE[key]}/{each.partition(':')[0]}" for key in keys or _MADE for each in self.listed(key))
-        return list(map(os.path.realpath, names))
+        """Return the real names of these folders. Those of a dynamic user are behind links."""
+        return list(map(os.path.realpath, self.declared(*keys)))
 
     @cached_property
     def settings(self) -> Settings:

@@ -8,11 +8,15 @@ Other places are only named, by the unit or in its settings. They may have code 
 they count only if a file there has changed while the unit ran, and the nodes then have different files. A named file
 never counts without what the application keeps beside it, such as a journal.
 
+The application itself chooses some places: by a link, in settings that it may change, or by opening a file. These
+count only if its user may write there (`agents.services.units.rights`).
+
 Logs, locks, caches and what is in memory or on shared storage are no state.
 """
 
 from __future__ import annotations
 
+import grp
 import os
 import pwd
 import re
@@ -20,8 +24,9 @@ import socket
 import stat
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import cache, cached_property
 from pathlib import Path
@@ -31,6 +36,7 @@ from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.replaced_programs import processes_in
 from agents.checks.settings import OWN_COPY, digest_of
 from agents.services.units.facts import Place
+from agents.services.units.rights import Rights, name_of
 from agents.services.units.settings import UnitSettings
 from agents.storage.mirror import embedded_databases, mounts
 from agents.storage.mirror.scope import NEVER_COPIED, Scope, is_within, parent_of
@@ -66,6 +72,10 @@ class State:
         self._mounts = mounts.mounted()
         self._own = (*application.row.own.split(), *application.made("CacheDirectory", "LogsDirectory"))
         self._output: set[str] = set()
+        self._chosen: dict[str, set[int]] = {}
+        """The users who have chosen a place; none if root has named it, too."""
+        self.refused: dict[str, Place] = {}
+        """The places that users have chosen without the right to write there. `places` finds them."""
 
     def places(self) -> list[Place]:
         firm = _outermost(self._firm())
@@ -73,12 +83,17 @@ class State:
             {path: why for path, why in self._named() if not any(is_within(path, each) for each in firm)}
         )
         found = [
-            self._looked_at(part, why, is_firm=path in firm, beside=firm)
+            replace(self._looked_at(part, why, is_firm=path in firm, beside=firm), chosen_by=self._choosers(path))
             for path, why in (*firm.items(), *named.items())
             for part in self._parts(path)
         ]
         # Of a folder that follows in part, the rest only matters if it has files.
         return [each for each in found if each.path in (*firm, *named) or each.digest or each.written][:MAX_PLACES]
+
+    def writers(self) -> dict[str, list[str]]:
+        """Return who may write in each followed place that has files: its owner, and the unit's users."""
+        used = (each for each in self._followed if self._is_data(each) and (os.path.isfile(each) or _entries(each)))
+        return {each: list(map(name_of, self._rights.writers(each, {_owner(each), *self.accounts}))) for each in used}
 
     def with_host_name(self) -> list[str]:
         """Return the open paths that have the name of this host. Old folders and the names of mails do not count."""
@@ -104,30 +119,80 @@ class State:
         for name in self._application.listed("User"):
             with suppress(KeyError):
                 found.add(int(name) if name.isdecimal() else pwd.getpwnam(name).pw_uid)
+        return {*found, *self._users.values()} - {0}
+
+    @cached_property
+    def _users(self) -> dict[str, int]:
+        """The user of each process."""
+        found = {}
         for pid in self._pids:
             with suppress(OSError, TypeError):
-                found.add(int(re.search(rb"Uid:\s+\d+\s+(\d+)", Path("/proc", pid, "status").read_bytes())[1]))  # type: ignore[index]
-        return found - {0}
+                found[pid] = int(re.search(rb"\nUid:\s+\d+\s+(\d+)", Path("/proc", pid, "status").read_bytes())[1])  # type: ignore[index]
+        return found
+
+    @cached_property
+    def _rights(self) -> Rights:
+        groups = set()
+        for name in (*self._application.listed("Group"), *self._application.listed("SupplementaryGroups")):
+            with suppress(KeyError):
+                groups.add(int(name) if name.isdecimal() else grp.getgrnam(name).gr_gid)
+        return Rights(self.accounts, groups)
+
+    def _admit(self, path: str, choosers: Collection[int], why: str, *, is_firm: bool) -> bool:
+        """Return whether a real path may count, and note who has chosen it."""
+        able = self._rights.writers(path, choosers)
+        if choosers and not able:
+            self.refused.setdefault(path, Place(path, why, is_firm, chosen_by=sorted(map(name_of, choosers))))
+            return False
+        self._note(path, able)
+        return True
+
+    def _note(self, path: str, choosers: Collection[int]) -> None:
+        known = self._chosen.setdefault(path, set(choosers))
+        self._chosen[path] = {*known, *choosers} if known and choosers else set()
+
+    def _choosers(self, path: str) -> list[str]:
+        return sorted(map(name_of, self._chosen.get(path, ())))
+
+    def _declared(self) -> Iterator[tuple[str, str]]:
+        application = self._application
+        yield from ((each, "StateDirectory= names it") for each in application.declared("StateDirectory"))
+        if "@" not in application.unit.name:  # Instances share the folders of their package.
+            yield from ((each, f"the package {application.package.name} has it") for each in application.package.state)
+        for pattern in application.row.state.split():
+            yield from ((each, f"{application.stem} keeps data there") for each in _expanded(pattern))
 
     def _firm(self) -> dict[str, str]:
-        application = self._application
-        found = dict.fromkeys(application.made("StateDirectory"), "StateDirectory= names it")
-        if "@" not in application.unit.name:  # Instances share the folders of their package.
-            found |= self._of_package()
-        for pattern in application.row.state.split():
-            found |= dict.fromkeys(_expanded(pattern), f"{application.stem} keeps data there")
-        found |= {each: "a container has it as a volume" for each in application.unit.volumes if _is_volume(each)}
-        found = {
-            path: why for path, why in found.items() if self._is_data(path) or path in application.row.state.split()
-        }
-        for path in self._open:
-            if self._is_data(path) and not self._is_scratch(path) and not self._application.follows(path):
-                found.setdefault(_place_of(path), f"{os.path.basename(path)} is open for writing")
-        for link in (one for each in {*found, *self._followed} for one in self._links_in(each)):
-            for path in filter(os.path.isdir, self._possible([_target(link)])):
-                if not self._application.follows(path) and not self._has_code(path):
-                    found.setdefault(path, f"the link {link} leads there")
+        application, found = self._application, {}
+        for name, why in self._declared():
+            path, choosers = self._rights.resolve(name)
+            counts = self._is_data(path) or path in application.row.state.split()
+            if counts and self._admit(path, choosers, f"the link {name} leads there", is_firm=True):
+                found[path] = why
+        volumes = (each for each in application.unit.volumes if _is_volume(each) and self._is_data(each))
+        found |= dict.fromkeys(volumes, "a container has it as a volume")
+        found |= {path: why for path, why in self._in_use() if path not in found}
+        for link in (one for each in sorted({*found, *self._followed}) for one in self._links_in(each)):
+            why = f"the link {link} leads there"
+            for path, choosers in self._possible([link]) if self._is_data(_target(link)) else ():
+                is_other = os.path.isdir(path) and not self._has_code(path) and not is_within(link, path)
+                if is_other and self._admit(path, choosers, why, is_firm=True) and not application.follows(path):
+                    found.setdefault(path, why)
         return found
+
+    def _in_use(self) -> Iterator[tuple[str, str]]:
+        """Yield the places of the open files. The right to write one file is no right to its folder."""
+        done = set[str]()
+        for path, user in self._open.items():
+            if (folder := parent_of(path)) in done or self._is_scratch(path) or self._application.follows(path):
+                continue
+            own = (each for each in (_place_of(path), folder) if not user or self._rights.may_change(user, each))
+            place = path if _place_of(path) == path else next(own, path)
+            if place != path:
+                done.add(folder)
+            if place == path or place not in self._chosen:
+                self._note(place, {user} - {0})
+                yield place, f"{os.path.basename(path)} is open for writing"
 
     def _links_in(self, place: str) -> Iterator[str]:
         """Yield the links of a place. A mirror or a volume carries them without their targets."""
@@ -143,53 +208,46 @@ class State:
                 else:
                     waiting.append(entry.path)
 
-    def _of_package(self) -> dict[str, str]:
-        package = self._application.package
-        return dict.fromkeys(map(os.path.realpath, package.state), f"the package {package.name} has it")
-
     def _named(self) -> Iterator[tuple[str, str]]:
         application = self._application
         writable = (each.lstrip("-+") for each in application.listed("ReadWritePaths"))
-        for paths, why in (
-            (application.settings.named, "its settings name it"),
-            ((application.folder,), "WorkingDirectory= names it"),
-            (writable, "ReadWritePaths= names it"),
-            (self._of_package(), "its package has it"),
+        # A file that the application may change can include any other.
+        texts = (self._rights.resolve(each) for each in application.settings.watched)
+        editors = {user for path, by in texts for user in (*self._rights.changers(path), *(by & self.accounts))}
+        for paths, why, authors in (
+            (application.settings.named, "its settings name it", editors),
+            ((application.folder,), "WorkingDirectory= names it", set()),
+            (writable, "ReadWritePaths= names it", set()),
+            (application.package.state, "its package has it", set()),
         ):
-            yield from ((each, why) for path in self._possible(paths) for each in self._whole(path))
+            for path, choosers in self._possible(paths):
+                yield from ((each, why) for each in self._admitted(path, choosers | authors, why))
+
+    def _admitted(self, path: str, choosers: Collection[int], why: str) -> Iterator[str]:
+        """Yield what counts of a named path. Of a folder of others, that is the user's own folders in it."""
+        for place in self._whole(path):
+            if self._admit(place, choosers, why, is_firm=False):
+                yield place
+                continue
+            inner = (each.path for each in _entries(place) if each.is_dir(follow_symlinks=False))
+            own = (each for each in inner if self._rights.writers(each, choosers) and not self._is_scratch(each))
+            yield from (each for each in own if self._admit(each, choosers, why, is_firm=False))
 
     def _whole(self, path: str) -> list[str]:
         """Return a named folder, or a named file with what belongs to it."""
         if not os.path.isfile(path):
             return [path] if os.path.isdir(path) else []
-        if self._may_write(parent_of(path)) and not self._has_code(place := _place_of(path)) and place != path:
-            return [place]
+        if self._rights.changers(parent_of(path)) and not self._has_code(place := _place_of(path)) and place != path:
+            return [place if self._rights.changers(place) else parent_of(path)]
         beside = (each.path for each in _entries(parent_of(path)) if each.path.startswith((f"{path}.", f"{path}-")))
-        return [path, *filter(os.path.isfile, self._possible(beside))]
+        return [path, *(each for each, choosers in self._possible(beside) if os.path.isfile(each) and not choosers)]
 
-    def _may_write(self, path: str) -> bool:
-        """Return whether a path is meant for one of `accounts`, by its owner or its group."""
-        with suppress(OSError):
-            found = os.lstat(path)
-            return found.st_uid in self.accounts or (
-                bool(found.st_mode & stat.S_IWGRP) and found.st_gid in self._groups
-            )
-        return False
-
-    @cached_property
-    def _groups(self) -> set[int]:
-        found = set()
-        for each in self.accounts:
-            with suppress(KeyError):
-                found.add(pwd.getpwuid(each).pw_gid)
-        return found
-
-    def _possible(self, paths: Iterable[str]) -> Iterator[str]:
-        """Yield the real names of those paths that can have the state of one application."""
-        for path in (os.path.realpath(each) for each in paths if self._is_data(each)):
+    def _possible(self, paths: Iterable[str]) -> Iterator[tuple[str, set[int]]]:
+        """Yield the real names of those paths that can have the state of one application, and who has chosen them."""
+        for path, choosers in (self._rights.resolve(each) for each in paths if self._is_data(each)):
             is_place = self._is_data(path) and not (_PROGRAMS.match(path) or _OF_MANY.fullmatch(path))
             if is_place and not self._is_scratch(path) and not self._is_code(path):
-                yield path
+                yield path, choosers
 
     def _has_code(self, place: str) -> bool:
         return any(is_within(each, place) for each in (*self._application.unit.files, *self._application.unit.programs))
@@ -217,7 +275,7 @@ class State:
         has_code = self._has_code(path)
         # A server that runs as root writes for its users.
         writable = (
-            any(map(self._may_write if self.accounts else _owner, (path, *folders[:MAX_PLACES]))) and not has_code
+            any(map(self._rights.changers if self.accounts else _owner, (path, *folders[:MAX_PLACES]))) and not has_code
         )
         digest = digest_of(ascii((sizes, list(map(_head, small)))).encode()) if sizes else ""
         return Place(path, why, written=changed, digest=digest, writable=writable, has_code=has_code)
@@ -270,21 +328,21 @@ class State:
         return processes_in(each.get("ControlGroup", "") for each in self._application.family)
 
     @cached_property
-    def _open(self) -> list[str]:
-        """The files that the processes have open for writing."""
-        found = set()
+    def _open(self) -> dict[str, int]:
+        """The files that the processes have open for writing, each with the user of one such process."""
+        found = {}
         for link, path in embedded_databases.open_files(self._pids):
             if link.endswith(("/fd/1", "/fd/2")):
                 self._output.add(path)
             elif path.startswith("/") and path not in found and self._is_data(path):
-                with suppress(OSError):
+                pid = link.split("/")[2]
+                with suppress(OSError, KeyError):
                     # The link has the rights of the descriptor (proc_pid_fd(5)). A container has other files.
-                    is_open = "/fd/" not in link or (
-                        os.lstat(link).st_mode & stat.S_IWUSR and os.path.samefile(link, path)
-                    )
-                    if is_open and os.path.isfile(path):
-                        found.add(path)
-        return sorted(found)
+                    if "/fd/" not in link or os.lstat(link).st_mode & stat.S_IWUSR:
+                        own, seen = os.stat(link if "/fd/" in link else f"/proc/{pid}/root{path}"), os.lstat(path)
+                        if os.path.samestat(own, seen) and stat.S_ISREG(seen.st_mode):
+                            found[path] = self._users[pid]
+        return dict(sorted(found.items()))
 
 
 def _is_volume(path: str) -> bool:
@@ -313,12 +371,12 @@ def _outermost(places: Mapping[str, str]) -> dict[str, str]:
 def _expanded(pattern: str) -> Iterator[str]:
     """Yield the paths of a row that are in use. For homes in one folder of their own, yield that folder."""
     if not pattern.startswith("~"):
-        yield from [os.path.realpath(pattern)] if _entries(pattern) else ()
+        yield from [pattern] if _entries(pattern) else ()
         return
     for line in Path("/etc/passwd").read_text("utf-8", "replace").splitlines():  # A directory server may be slow.
         home = "".join(line.split(":")[5:6])
         if home.startswith("/") and os.path.isdir(path := home + pattern[1:]):
-            yield os.path.realpath(path if _OF_MANY.fullmatch(parent_of(home)) else parent_of(home))
+            yield path if _OF_MANY.fullmatch(parent_of(home)) else parent_of(home)
 
 
 def _entries(folder: str) -> list[os.DirEntry[str]]:

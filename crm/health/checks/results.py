@@ -32,7 +32,7 @@ _PREVENT_A_START: Final = frozenset(
         Unmet.PORT_CLOSED,
     )
 )
-_OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH)
+_OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NO_RIGHT)
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,6 +18,7 @@ from crm.health.status.steps import CHECK_FENCING, LOG
 from crm.policy.reasons.words import listed
 
 MAX_NAMED: Final = 4
+_MAY_BE_MEANT: Final = (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NODES_DIFFER, Unmet.NO_RIGHT)
 _BY_META: Final = "by accepted-conditions"
 _UNDO: Final = Step("To undo that, take its name out of that meta-attribute.")
 
@@ -95,7 +96,7 @@ def _of_resource(found: Found) -> Finding:
     level = Level.NOTICE if obstacle.code is Unmet.FILES_DIFFER else Level.WARNING
     text = _aged(f"{head}: {obstacle.cause}", found.check, obstacle.code)
     finding = Finding(code, level, name, text, _remedy(obstacle), **_identity(obstacle))
-    if obstacle.path and obstacle.code in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NODES_DIFFER):
+    if obstacle.path and obstacle.code in _MAY_BE_MEANT:
         return replace(finding, remedy=Remedy(finding.remedy, Step("If it is meant to be so", Accept(finding.id))))
     return finding
 

@@ -2,7 +2,8 @@
 
 Theory of operation. Each node tells what it finds (`agents.services.units.discovery`). The node that runs the
 application decides, and the others show which of its files they lack. A proposal only adds to a wish. Without the
-user's consent, the wish is carried out as it was typed.
+user's consent, the wish is carried out as it was typed. A place that the application has chosen is proposed only if
+its user may write there on each node that has files in it.
 
 Folders go onto the service's volume if it has one, or if they have a store. The plan of `--data` decides whether the
 nodes can have a volume. If they cannot, the mirror is proposed, with the reason.
@@ -184,10 +185,32 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
             found[node] |= ask(node, new)
         companions += (each for each in new if all(found[node][each].installed for node in online))
     found = {node: {unit: each[unit] for unit in (*units, *companions)} for node, each in found.items()}
+    wanted, seen = [each.path for each in _wanted(found, home)], (each.places for each in found[home].values())
+    if chosen := [each.path for places in seen for each in places if each.chosen_by and _is_in(each.path, wanted)]:
+        # A node tells its rights for the places that follow.
+        rights = {node: _ask(target, node, list(found[node]), chosen) for node in online if node != home}
+        found[home] = {unit: _confirmed(each, chosen, unit, rights) for unit, each in found[home].items()}
     has_address = bool(wish.ip or any(each.addresses for each in own))
     # With a resource's name, the units of the command must be those of the resource.
     base = replace(wish, units=tuple(units)) if companions and own else wish
     return judge(base, found, home, companions, has_address=has_address)
+
+
+def _confirmed(own: Belongings, asked: Sequence[str], unit: str, others: Found) -> Belongings:
+    """Refuse the places that a user has chosen, if they would replace files of others on another node."""
+    places, refused = [], list(own.refused)
+    for place in own.places:
+        closed = [
+            node
+            for node, each in others.items()
+            if (writers := each[unit].writers) is None
+            or {*place.chosen_by}.isdisjoint(writers.get(place.path, place.chosen_by))
+        ]
+        if closed and place.chosen_by and place.path in asked:
+            refused.append(replace(place, why=f"{place.why}; this concerns the files on {' and '.join(closed)}"))
+        else:
+            places.append(place)
+    return replace(own, places=places, refused=refused)
 
 
 def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[str], *, has_address: bool) -> Proposal:
@@ -205,7 +228,7 @@ def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[st
     facts += _of_settings(here, proposed.folders.added)
     ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
     facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
-    left = [*_by_hand(here), *_differences(found, proposed.folders.added)]
+    left = [*_refused(here, proposed), *_by_hand(here), *_differences(found, proposed.folders.added)]
     if ports and not has_address:
         left.append(f"Its clients need an address that moves with it:  crm protect {wish.units[0]} --ip ADDRESS")
     gaps = (*(each.path for each in places), *companions)
@@ -253,6 +276,15 @@ def _of_settings(here: Mapping[str, Belongings], mirrored: Sequence[str]) -> Ite
         yield f"Settings, which the nodes keep comparing: {listed(list(dict.fromkeys(tops)), MAX_NAMED)}."
     if tests := dict.fromkeys(each.test for each in here.values() if each.test):
         yield f"Each node tests changed settings with:  {';  '.join(tests)}"
+
+
+def _refused(here: Mapping[str, Belongings], wish: ProtectRequest) -> Iterator[str]:
+    for place in {each.path: each for own in here.values() for each in own.refused}.values():
+        if not _is_in(place.path, (*wish.folders.added, *wish.folders.removed)):
+            yield (
+                f"{place.path} is left out ({place.why}): Vigil has found no right of the user "
+                f"{' or '.join(place.chosen_by)} to write there. If it is state, name it with --folder."
+            )
 
 
 def _by_hand(here: Mapping[str, Belongings]) -> Iterator[str]:

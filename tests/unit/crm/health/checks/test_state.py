@@ -87,8 +87,8 @@ def test_a_named_file_comes_with_what_lies_beside_it(tmp_path, look, monkeypatch
     for name in ("a.db", "a.db.jnl", "a.db.lock", "b.db"):
         made(tmp_path / "zones" / name).parent.chmod(mode)
     monkeypatch.setattr(state_folders.State, "accounts", {os.getuid() + 1})
-    monkeypatch.setattr(state_folders.State, "_groups", {os.getgid() + (not is_own_group)})
-    found = look(ExecStart=command(f"/opt/shop/serve {tmp_path}/zones/a.db")).places
+    group = str(os.getgid() + (not is_own_group))
+    found = look(ExecStart=command(f"/opt/shop/serve {tmp_path}/zones/a.db"), Group=group).places
     assert list(found) == places and found[places[0]].writable is (places == ["zones"])
 
 
@@ -129,7 +129,7 @@ def test_a_drop_in_for_another_program_does_not_bring_all_its_settings():
 def test_dpkg_is_asked_once(monkeypatch):
     found = packages.of_unit("/etc/systemd/system/nginx.service", kept := Notes())
     assert "/etc/nginx" in found.settings
-    monkeypatch.setattr(packages.programs, "run", None)
+    monkeypatch.setattr(subprocess, "run", None)
     assert packages.of_unit("/etc/systemd/system/nginx.service", kept).settings == found.settings
 
 

@@ -134,3 +134,16 @@ def test_the_console_shows_the_proposal_as_text_and_its_field_accepts_it():
     line, text = page()
     assert "worker" not in line and "<code>crm protect shop.service worker.service" in text and "&lt;" in text
     assert "worker" in page(proposal="yes")[0]
+
+
+@pytest.mark.parametrize(
+    ("writers", "is_proposed"),
+    [({}, True), ({"/srv/a": ["shop"]}, True), ({"/srv/a": ["root"]}, False), (None, False)],
+)
+def test_a_place_that_the_application_has_chosen_replaces_no_files_of_others_on_another_node(writers, is_proposed):
+    nodes, chosen = Discovering(), Place("/srv/a", "a link leads there", firm=True, chosen_by=["shop"])
+    answers = {"n1": Belongings(writers=writers), "n2": Belongings([chosen], running=True)}
+    nodes.of = lambda _, node: answers[node]
+    found = proposal.propose(nodes, nodes.edit.root, ProtectRequest.of(["shop"], IP))
+    assert found.wish.folders.added == ("/srv/a",) * is_proposed
+    assert any("/srv/a is left out" in each and "n1" in each for each in found.left) is not is_proposed

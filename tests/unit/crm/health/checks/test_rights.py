@@ -1,0 +1,114 @@
+"""An application gains no right through its links, its settings or its open files."""
+
+import os
+import re
+import struct
+import tempfile
+from pathlib import Path
+
+import pytest
+from test_state import application, command, made
+
+from agents.checks.check import Check, Topic
+from agents.checks.problem import Unmet
+from agents.services.units import checks, inspection, state_folders
+from agents.services.units.facts import Unit
+from agents.services.units.rights import Rights
+
+USER, OTHER, GROUP = 40_001, 40_002, 40_003
+pytestmark = pytest.mark.needs("root")
+
+
+def folder(path, owner=0, mode=0o755, group=0):
+    made(path / "file")
+    os.chown(path, owner, group)
+    path.chmod(mode)
+    return path
+
+
+def link(path, target, owner=USER):
+    path.symlink_to(target)
+    os.lchown(path, owner, 0)
+
+
+@pytest.fixture
+def top(monkeypatch):
+    """Return a disk that all users may enter. It has the application's folder `own`."""
+    with tempfile.TemporaryDirectory(prefix="disk") as name:
+        monkeypatch.setattr(state_folders, "_VOLATILE", re.compile(f"(?!{name}/)"))
+        monkeypatch.setattr(state_folders.mounts, "mounted", dict)
+        folder(folder(Path(name)) / "own", USER)
+        yield Path(name)
+
+
+def look(top, followed=("own",), **properties):
+    paths = [str(top / each) for each in followed]
+    state = state_folders.State(application(paths, **{"User": str(USER), **properties}), paths)
+    return [[os.path.relpath(each.path, top) for each in found] for found in (state.places(), state.refused.values())]
+
+
+@pytest.mark.parametrize(
+    ("owner", "mode", "group", "counts"),
+    [
+        *((USER, 0o500, 0, True), (0, 0o770, GROUP, True), (OTHER, 0o777, 0, True)),
+        *((0, 0o700, 0, False), (0, 0o755, GROUP, False), (OTHER, 0o775, 0, False), (0, 0o1777, 0, False)),
+    ],
+)
+def test_a_link_leads_to_state_only_if_its_user_may_write_there(top, owner, mode, group, counts):
+    link(top / "own/exports", folder(top / "books", owner, mode, group))
+    assert look(top, SupplementaryGroups=str(GROUP)) == ([["books"], []] if counts else [[], ["books"]])
+
+
+def test_an_open_folder_behind_a_closed_one_is_closed(top):
+    link(top / "own/exports", folder(folder(top / "books", mode=0o700) / "inner", mode=0o777))
+    assert look(top) == [[], ["books/inner"]]
+
+
+@pytest.mark.parametrize(("mask", "counts"), [(7, True), (5, False)])
+def test_an_acl_gives_the_right_within_its_mask(top, mask, counts):
+    entries = ((1, 7, 0), (2, 7, USER), (4, 5, 0), (16, mask, 0), (32, 5, 0))
+    value = struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *each) for each in entries)
+    os.setxattr(folder(top / "books"), "system.posix_acl_access", value)
+    assert Rights([USER]).writers(str(top / "books"), [USER, OTHER]) == [USER] * counts
+
+
+def test_only_a_link_that_no_user_can_change_is_the_choice_of_root(top):
+    link(folder(top / "site") / "static", folder(top / "books"), owner=0)
+    link(top / "own/static", folder(top / "more"), owner=0)
+    assert look(top, ("own", "site")) == [["books"], ["more"]]
+
+
+def test_the_link_of_a_worker_has_not_the_rights_of_a_unit_that_root_starts(top):
+    link(top / "own/exports", folder(top / "books"))
+    assert look(top, User="") == [[], ["books"]]
+
+
+def test_a_link_in_the_middle_of_a_path_of_the_unit_counts_too(top):
+    link(top / "own/current", folder(top / "books"))
+    folder(top / "books/2026")
+    assert look(top, (), WorkingDirectory=f"{top}/own/current/2026") == [[], ["books/2026"]]
+
+
+@pytest.mark.parametrize(("owner", "places"), [(0, ["books"]), (USER, ["books/uploads"])])
+def test_settings_that_the_application_may_change_lead_only_to_its_own_folders(top, owner, places):
+    folder(folder(top / "books") / "uploads", USER)
+    os.chown(made(top / "shop.conf", f"data = {top}/books"), owner, 0)
+    assert look(top, ExecStart=command(f"/opt/shop/serve {top}/shop.conf"))[0] == places
+
+
+@pytest.mark.parametrize(("owner", "place"), [(0, "books/file"), (USER, "books")])
+def test_the_right_to_one_file_is_no_right_to_its_folder(top, monkeypatch, owner, place):
+    monkeypatch.setattr(state_folders.State, "_pids", [str(os.getpid())])
+    monkeypatch.setattr(state_folders.State, "_users", {str(os.getpid()): USER})
+    with (folder(top / "books", owner) / "file").open("a"):
+        assert look(top)[0] == [place]
+
+
+@pytest.mark.parametrize(("owner", "mirrored", "warns"), [(0, "books", 1), (0, "other", 0), (USER, "books", 0)])
+def test_a_service_that_copies_such_a_place_already_gets_a_finding(top, monkeypatch, owner, mirrored, warns):
+    link(top / "own/exports", folder(top / "books", owner))
+    monkeypatch.setattr(checks, "has_systemd", lambda: True)
+    monkeypatch.setattr(inspection, "with_family", lambda name: (Unit(name), [{"Id": name, "User": str(USER)}]))
+    given = {"unit": "shop.service", "provided": [], "cloned": False, "timeouts_s": {}, "listens": []}
+    found = checks.unit(Check(Topic.UNIT, "shop", {**given, "mirrored": [f"{top}/own", f"{top}/{mirrored}"]}))
+    assert [(each.code, each.path) for each in found.obstacles] == [(Unmet.NO_RIGHT, f"{top}/books")] * warns
