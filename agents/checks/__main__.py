@@ -9,6 +9,7 @@ from typing import Final
 from agents.checks.check import MADE_AT_START, Check, Result, Topic, is_in, stamps
 from agents.checks.problem import Unmet
 from agents.checks.protocol import serve
+from agents.common.foreign_text import escape_path, unescape_path
 
 _MODULES: Final = {
     Topic.UNIT: "agents.services.units.checks",
@@ -33,8 +34,8 @@ def inspect(check: Check) -> Result:
             name: text for name, text in found.shared.items() if not (name[0] == "/" and _comes_later(check, name))
         },
         files={path: digest for path, digest in found.files.items() if not _comes_later(check, path)},
-        stamps={**found.stamps, **stamps(*(each.path for each in obstacles))},
-    )
+        stamps={**found.stamps, **stamps(*(unescape_path(each.path) for each in obstacles))},
+    ).with_paths(escape_path)
 
 
 def _comes_later(check: Check, path: str) -> bool:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 from typing import Any, Final
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import written_path
 
 _CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
 MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
@@ -87,7 +88,15 @@ class Result:
         known = {each.name: sent[each.name] for each in fields(cls) if each.name in sent}
         known["obstacles"] = tuple(map(HostProblem.of, sent.get("obstacles", ())))
         known["listens"] = tuple((host, port) for host, port in sent.get("listens", ()))
-        return cls(**known)
+        return cls(**known).with_paths(written_path)
+
+    def with_paths(self, form: Callable[[str], str]) -> Result:
+        """Return the result with another form of the paths that the nodes compare and show."""
+        files, settings, contents = (
+            {form(path): value for path, value in each.items()} for each in (self.files, self.settings, self.contents)
+        )
+        written = tuple(map(form, self.written))
+        return replace(self, files=files, settings=settings, contents=contents, written=written)
 
 
 def lacks_network(result: Result) -> bool:

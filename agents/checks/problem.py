@@ -10,6 +10,8 @@ from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import Any, Self
 
+from agents.common.foreign_text import printable, written_path
+
 
 class Unmet(StrEnum):
     """The code of an obstacle. Members exchange these names, so they never change."""
@@ -78,7 +80,7 @@ class HostProblem:
     command: str = ""
     """The command line that belongs to the remedy."""
     path: str = ""
-    """The file or folder that the condition is about."""
+    """The file or folder that the condition is about, in the form of `escape_path`."""
     node: str = ""
     """Empty in the answer of a node, and for a difference between nodes."""
     about: str = ""
@@ -89,6 +91,10 @@ class HostProblem:
     def __post_init__(self) -> None:
         if isinstance(self.cause, Cause) and not self.item:
             object.__setattr__(self, "item", self.cause.item)
+        # Each text may have the name of an application's file.
+        for name in ("cause", "remedy", "command", "about", "item"):
+            object.__setattr__(self, name, printable(getattr(self, name)))
+        object.__setattr__(self, "path", written_path(self.path))
 
     @property
     def thing(self) -> str:

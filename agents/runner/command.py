@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
 
+from agents.common.foreign_text import decode, printable
 from agents.runner.environment import EXIT_REASON_PREFIX
 from agents.runner.process import Ended
 from agents.types import ExecStatus, OcfCode, Operation, OperationResult
@@ -32,7 +33,7 @@ _GENERAL: Final = re.compile(
     re.IGNORECASE,
 )
 _BINARY = re.compile(rb"[\x00-\x08\x7f]")
-_UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f\ufffd]+")
+_BREAKS = re.compile(r"[\t\r\n]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +182,7 @@ def finished(ended: Ended, rc: int, status: ExecStatus = ExecStatus.DONE, reason
         status=status,
         exit_reason=clean_reason(reason),
         stdout=ended.stdout.decode("utf-8", "replace"),
-        stderr=ended.stderr.decode("utf-8", "replace"),
+        stderr=ended.stderr.decode("utf-8", "backslashreplace"),
         run_ms=ended.run_ms,
     )
 
@@ -193,7 +194,7 @@ def exit_reason(stderr: bytes) -> str:
     """
     prefix = EXIT_REASON_PREFIX.encode()
     told = [line.rpartition(prefix)[2] for line in stderr.split(b"\n") if prefix in line]
-    found = [clean_reason(each.decode("utf-8", "replace")) for each in told[-MAX_REASONS:]]
+    found = [clean_reason(decode(each)) for each in told[-MAX_REASONS:]]
     return next((each for each in reversed(found) if not is_general(each)), found[-1] if found else "")
 
 
@@ -206,6 +207,6 @@ def is_general(reason: str) -> bool:
 
 
 def clean_reason(text: str, limit: int = REASON_LIMIT) -> str:
-    """Return a text as one line of limited length, without characters that XML or a terminal cannot show."""
-    text = _UNPRINTABLE.sub(" ", text).strip()
+    """Return a text as one line of limited length, with escapes for what XML or a terminal cannot show."""
+    text = printable(_BREAKS.sub(" ", text).strip())
     return text if len(text) <= limit else text[: limit - 1] + "…"

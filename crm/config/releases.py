@@ -35,9 +35,11 @@ def _agents(types: str) -> list[str]:
 
 _SCOPED_ADDRESS: Final = "ocf:vigil:Notify address=ADDRESS%INTERFACE"
 _PREEMPT_DELAY: Final = "ocf:vigil:VRRP instances=preempt_delay_ms"
+_ESCAPED_FOLDER: Final = "ocf:vigil:Folders paths=ESCAPED"
 NEW_VALUES: Final[Mapping[str, tuple[str, str]]] = {
     "ocf:vigil:Notify address": ("%", _SCOPED_ADDRESS),
     "ocf:vigil:VRRP instances": ("preempt_delay_ms", _PREEMPT_DELAY),
+    "ocf:vigil:Folders paths": (r"\\x([0189a-f][0-9a-f]|5c|7f)", _ESCAPED_FOLDER),
 }
 """Parameters that have learned a new form of value: a pattern that finds it, and its feature."""
 
@@ -84,6 +86,7 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
         *_members("meta", "check-timeouts leave-unfit-node settings-test"),
         *_members("ocf:vigil:ServiceCheck", "maintenance_time"),
     ),
+    "0.6.0": (_ESCAPED_FOLDER,),
 }
 SINCE: Final[Mapping[str, str]] = {feature: release for release, added in _ADDED.items() for feature in added}
 """The first release of each feature. A parameter without a row is as old as its agent."""

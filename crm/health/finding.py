@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass, replace
 from typing import Final, NamedTuple
 
+from agents.common.foreign_text import printable
 from crm.health.codes import Code, row_of
 from crm.health.remedy import NOTHING, Remedy
 from crm.health.row import Effect, Health, Impact, Level, Row
@@ -72,6 +73,11 @@ class Finding:
     """How a person has accepted it. It is then only a notice."""
     explained_by: str = ""
     """The id of the finding that has caused it."""
+
+    def __post_init__(self) -> None:
+        # Agents and older members pass on what applications write. All outputs begin here.
+        for name in ("subject", "cause", "item", "reason"):
+            object.__setattr__(self, name, printable(getattr(self, name)))
 
     @property
     def identity(self) -> Identity:

@@ -13,6 +13,8 @@ from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Self, SupportsIndex
 
+from agents.common.foreign_text import printable
+
 if TYPE_CHECKING:
     from crm.admin.commands.command import Command
 
@@ -74,6 +76,7 @@ class Step(Remedy):
         node: str = "",
         layout: Layout = Layout.APART,
     ) -> Self:
+        sentence, command = printable(sentence), printable(command) if isinstance(command, str) else command
         words = ", ".join(filter(None, (condition, sentence)))
         made = str.__new__(cls, layout.format(words, line_of(command)) if command else words)
         made.sentence, made.command, made.condition, made.node, made.layout = sentence, command, condition, node, layout

@@ -123,13 +123,6 @@ MEANINGS: Final = {
 """Each text continues a sentence that begins with the name of the node."""
 
 
-def printable(text: str) -> str:
-    """Return a text with escapes for line breaks and the like. File names can have any bytes."""
-    if text.isprintable():
-        return text
-    return "".join(each if each.isprintable() else ascii(each)[1:-1].replace("\\udc", "\\x") for each in text)
-
-
 def move_of(store: str, roots: Iterable[str], units: Iterable[str]) -> str:
     """Return the command that moves a mirrored store onto a volume. Without a unit, the manual has the way."""
     root = next((each for each in roots if store.startswith(f"{each}/")), store.rpartition("/")[0])

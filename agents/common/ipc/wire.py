@@ -68,7 +68,8 @@ def head(pieces: list[bytes]) -> bytes:
 
 
 def _json(value: object) -> bytes:
-    return _encoder.encode(value).encode("utf-8", "surrogatepass")
+    # UTF-8 has no lone surrogates, which stand for the bytes of a file's name. Python's escape for one is JSON's, too.
+    return _encoder.encode(value).encode("utf-8", "backslashreplace")
 
 
 class Decoder:

@@ -29,10 +29,7 @@ def accept_every_character() -> None:
     """
     if not isinstance(sys.stdout, io.TextIOWrapper) or sys.stdout.errors != "strict":
         return
-    if sys.stdout.isatty():
-        sys.stdout.reconfigure(errors="backslashreplace")
-    elif sys.stdout.encoding.lower() != "utf-8":
-        sys.stdout.reconfigure(encoding="utf-8")
+    sys.stdout.reconfigure(encoding=None if sys.stdout.isatty() else "utf-8", errors="backslashreplace")
 
 
 def open_missing() -> None:

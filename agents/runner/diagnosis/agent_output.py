@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from agents.common import secrecy
+from agents.common.foreign_text import printable
 from agents.runner.environment import EXIT_REASON_PREFIX
 from agents.types import ExecStatus, OcfCode, Operation, OperationResult
 
@@ -68,7 +69,8 @@ _FAILURE: Final = re.compile(
 _GAVE_UP: Final = re.compile(r"\b(?:failed|failure|exited|unable to|could not|couldn't)\b", re.IGNORECASE)
 _ERROR_RANK: Final = 3
 _TRACE: Final = re.compile(r"\++ ")
-_CONTROL: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x1f\x7f\ufffd]+")
+_LAYOUT: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]|\t+")
+"""Colours and tabs say nothing. Other control characters get visible escapes."""
 _AS_EXPECTED: Final = frozenset(
     (OcfCode.OK, OcfCode.NOT_RUNNING, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED)
 )
@@ -166,7 +168,7 @@ def failed(operation: Operation, result: OperationResult) -> bool:
 def _line(raw: str) -> Line | None:
     if raw.startswith(EXIT_REASON_PREFIX) or _TRACE.match(raw):
         return None
-    text = _CONTROL.sub(" ", raw).strip()
+    text = printable(_LAYOUT.sub(" ", raw).strip())
     level = PLAIN
     # The agents' functions write a tag, a time and a level in this order, each at most once.
     for pattern in (_TAG, _TIME, _TAG, _LEVEL):

@@ -16,6 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from agents.common.foreign_text import printable
 from agents.runner import priority
 from agents.runner.command import clean_reason
 from agents.runner.diagnosis import agent_output
@@ -44,8 +45,8 @@ async def excerpt(units: Sequence[str], count: int, environment: Mapping[str, st
     options = ("--quiet", "--no-hostname", f"--lines={count}", *(f"--unit={each}" for each in units))
     if (ended := await _read(options, environment, limit_s)) is None or ended.code != 0:
         return None
-    lines = ended.stdout.decode(errors="replace").splitlines()[-count:]
-    return [agent_output.covered(each, {})[:MAX_WIDTH] for each in lines]
+    lines = ended.stdout.decode(errors="backslashreplace").splitlines()[-count:]
+    return [printable(agent_output.covered(each, {}).expandtabs())[:MAX_WIDTH] for each in lines]
 
 
 async def _read(options: Sequence[str], environment: Mapping[str, str], limit_s: float) -> Ended | None:
@@ -72,7 +73,8 @@ def messages(output: bytes, since_s: float) -> Iterator[str]:
             text = entry["MESSAGE"]
             if entry.get("_PID") != "1" and int(entry["__MONOTONIC_TIMESTAMP"]) >= since_s * 1e6:
                 # A text with colours, or with bytes that are not UTF-8, is a list of numbers (journalctl(1)).
-                yield from (text if isinstance(text, str) else bytes(iter(text)).decode(errors="replace")).splitlines()
+                said = text if isinstance(text, str) else bytes(iter(text)).decode(errors="backslashreplace")
+                yield from said.splitlines()
 
 
 def explained(result: OperationResult, lines: list[str]) -> OperationResult:

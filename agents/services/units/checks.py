@@ -15,6 +15,7 @@ from agents.checks.check import MADE_AT_START, Check, Result, is_in, stamps
 from agents.checks.node_comparison import ABSENT
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import unescape_path
 from agents.runner.host import has_systemd
 from agents.services.units import address as addresses
 from agents.services.units import inspection, sockets
@@ -56,7 +57,7 @@ def unit(check: Check) -> Result:
 def _of_application(check: Check, found: Unit, family: Sequence[inspection.Properties]) -> Result:
     """Return what the settings and the state of a unit add to its result."""
     provided, notes = check.given["provided"], Notes.of(check)
-    followed = [*check.given["mirrored"], *(each for each in provided if each != "/")]
+    followed = [*map(unescape_path, check.given["mirrored"]), *(each for each in provided if each != "/")]
     is_opaque = "/" in provided  # An unknown agent may bring any folder, but hardly one in /etc.
     application = UnitSettings(
         found, family, notes, lambda path: is_in(path, followed) or (is_opaque and not is_in(path, ["/etc"]))

@@ -13,6 +13,7 @@ from typing import Final
 
 from agents.checks.check import is_in
 from agents.checks.notes import Notes
+from agents.common.foreign_text import escape_path, printable, unescape_path
 from agents.runner import unit_properties
 from agents.runner.containers.container_names import is_engine
 from agents.runner.host import has_systemd, run
@@ -38,6 +39,7 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
     unit, family = inspection.with_family(name) if has_systemd() else (None, ())
     if unit is None or not family:
         return Belongings()
+    followed = list(map(unescape_path, followed))
     application = UnitSettings(unit, family, Notes(), lambda path: is_in(path, followed))
     state, unit = State(application, followed), inspection.with_udp(unit)
     places = [_described(each, application, state) for each in state.places()]
@@ -50,13 +52,14 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         if state.open_in(each) or any(is_within(path, each) for path in application.settings.named)
     ]
     signs = _Signs(application, own)
+    refused = [each for each in state.refused.values() if each.firm and not is_in(each.path, followed)]
     return Belongings(
-        places,
-        application.settings.marks(Notes(), 0)[0],
+        list(map(_escaped, places)),
+        {escape_path(path): mark for path, mark in application.settings.marks(Notes(), 0)[0].items()},
         application.test.line if application.test else "",
-        state.with_host_name(),
+        list(map(escape_path, state.with_host_name())),
         list(_companions(application, signs)),
-        list(_cron_jobs(application, signs)),
+        list(map(escape_path, _cron_jobs(application, signs))),
         sorted(
             {
                 f"{kind} {port}"
@@ -67,9 +70,14 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         ),
         installed=True,
         running=unit.running,
-        refused=[each for each in state.refused.values() if each.firm and not is_in(each.path, followed)][:MAX_PLACES],
-        writers=state.writers(),
+        refused=list(map(_escaped, refused[:MAX_PLACES])),
+        writers={escape_path(path): users for path, users in state.writers().items()},
     )
+
+
+def _escaped(place: Place) -> Place:
+    stores = list(map(escape_path, place.stores))
+    return replace(place, path=escape_path(place.path), why=printable(place.why), stores=stores)
 
 
 def _described(place: Place, application: UnitSettings, state: State) -> Place:

@@ -57,7 +57,7 @@ class Folders(Actions):
 
     @property
     def scope(self) -> Scope:
-        return Scope(tuple(shlex.split(self.paths)), tuple(shlex.split(self.exclude)))
+        return Scope.of(shlex.split(self.paths), shlex.split(self.exclude))
 
     @property
     def log_path(self) -> Path:

@@ -10,7 +10,7 @@ from agents.storage.mirror.scope import Scope
 
 
 def folders(check: Check) -> Result:
-    scope = Scope(tuple(check.given["paths"]), tuple(check.given["exclude"]))
+    scope = Scope.of(check.given["paths"], check.given["exclude"])
     return Result(
         inventory.lasting(scope),
         folders=[each for each in mounts.mounted() if scope.has(each)],

@@ -9,6 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from agents.common.foreign_text import escape_path, printable
 from agents.common.formats import mirror_attributes, replication_lag, replication_record
 from agents.common.formats.replication_record import ReplicationRecord
 from agents.common.ipc.client import Client
@@ -74,11 +75,12 @@ class Members(Cluster):
             mirror_attributes.SCORE,
             mirror_attributes.CONDITION,
         ):
-            self.set(view, each.format(name), mirror_attributes.printable(public.get(each, "")))
+            self.set(view, each.format(name), printable(public.get(each, "")))
 
     def examine(self, scope: Scope, units: Sequence[str], node: str) -> Report | None:
         """Let a node check its stopped copy. Return None if it cannot, as with version 0.3.0. This is thread-safe."""
-        lists = {"paths": "\n".join(scope.roots), "exclude": "\n".join(scope.excluded), "units": "\n".join(units)}
+        paths = "\n".join(map(escape_path, scope.roots))
+        lists = {"paths": paths, "exclude": "\n".join(scope.excluded), "units": "\n".join(units)}
         with suppress(ApiError), closing(Client(timeout_s=ANSWER_S)) as client:
             answer = client.call("folders.examine", node=node, resource=self._given.instance, **lists)
             return Report(**{name: value for name, value in answer.items() if name in Report._fields})

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from agents.common.formats import mirror_attributes
+from agents.common.foreign_text import printable
 from agents.storage.mirror import database_watch, trash
 from agents.storage.mirror.agent import Folders
 from agents.storage.mirror.clock_jumps import ClockJumps
@@ -66,7 +66,7 @@ class MirrorHost:
             if path.stat().st_size > MAX_LOG_BYTES:
                 path.write_bytes(path.read_bytes()[-MAX_LOG_BYTES // 2 :].partition(b"\n")[2])
         with suppress(OSError):
-            self._given.log(mirror_attributes.printable(f"{time.strftime('%F %T %Z')} {self._given.node} {text}"))
+            self._given.log(printable(f"{time.strftime('%F %T %Z')} {self._given.node} {text}"))
 
     def _listen(self) -> socket.socket:
         if socket.has_dualstack_ipv6():

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.step_program import serve
-from agents.common.formats.mirror_attributes import printable
+from agents.common.foreign_text import escape_path, printable
 from agents.storage.mirror import embedded_databases, mounts, tree
 from agents.storage.mirror.scope import Scope, is_within, parent_of
 from agents.storage.mirror.tree import Entry
@@ -70,7 +70,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     databases: dict[str, str] = {}
     written = {path for _, path in embedded_databases.open_files() if scope.has(path)}
     for root in scope.roots:
-        contents[root] = content = Content()
+        contents[escape_path(root)] = content = Content()
         deadline = time.monotonic() + LIMIT_S / len(scope.roots)
         for entry in tree.walk(scope, root):
             _count(content, entry)
@@ -89,16 +89,17 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     problems += [_not_copied(each, f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
     points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
     hidden = {root: _HIDDEN.sub(r"\g<0>private/", root) for root in scope.roots}
-    private = {root: real for root, real in hidden.items() if real != root and os.path.realpath(root) == real}
+    linked = ((root, real) for root, real in hidden.items() if real != root and os.path.realpath(root) == real)
+    private = {escape_path(root): escape_path(real) for root, real in linked}
     texts = list(map(str, problems))
     return Stock(
         contents,
         texts,
-        sorted(map(printable, sqlite)),
+        sorted(map(escape_path, sqlite)),
         sorted(seen),
         points,
         private,
-        list(map(printable, embedded_databases.presumed(written))),
+        list(map(escape_path, embedded_databases.presumed(written))),
     )
 
 
@@ -122,7 +123,7 @@ def _of_users(in_use: Sequence[tuple[str, str, bool]], databases: Mapping[str, s
 
 
 def _not_copied(item: str, cause: str, remedy: str = "", command: str = "") -> HostProblem:
-    return HostProblem(Unmet.NOT_COPIED, printable(cause), printable(remedy), command, item=printable(item))
+    return HostProblem(Unmet.NOT_COPIED, cause, remedy, command, item=item)
 
 
 def _count(content: Content, entry: Entry) -> None:
@@ -166,7 +167,7 @@ def _in_use(scope: Scope) -> Iterator[tuple[str, str, bool]]:
 
 
 def _perform(_: str, order: dict[str, Any]) -> dict[str, Any]:
-    wanted = Scope(tuple(order["paths"]), tuple(order["exclude"]))
+    wanted = Scope.of(order["paths"], order["exclude"])
     if mistakes := wanted.mistakes():
         raise ValueError(mistakes[0])
     return asdict(take_stock(wanted, order["owners"]))

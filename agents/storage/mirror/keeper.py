@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from agents.common.foreign_text import printable
 from agents.common.formats import mirror_attributes, monitor_result
 from agents.common.formats.mirror_attributes import Condition, Loss, Overruled
 from agents.common.formats.monitor_result import MonitorResult
@@ -409,7 +410,7 @@ class Keeper(Loop):
             (condition, score, sight.record),
             lambda: f"is {condition}, with the score {score}: {decision_log.of_copies(sight.record, reports)}",
         )
-        stores = list(map(mirror_attributes.printable, self._copy.notes.stores))
+        stores = list(map(printable, self._copy.notes.stores))
         public = {
             mirror_attributes.CONDITION: condition,
             mirror_attributes.SCORE: score,
@@ -437,7 +438,7 @@ class Keeper(Loop):
 
     def _mass_deletion(self, mass: trash.MassDeletion) -> str:
         undo = f"crm files restore {self._given.service or self._given.instance} --mass"
-        return mirror_attributes.printable(
+        return printable(
             f"mass deletion of at least {mass.files} files in {mass.root}. {self._me} keeps them for a week, "
             f"while there is room:  {undo}"
         )
@@ -489,7 +490,7 @@ def _unfetched(taker: Taker | None) -> str:
 def _measured(spare: Spare, clock: Clock) -> ReplicationLag:
     now, error = clock.steady_s(), spare.error
     lag_s, flow_s = (None if each is None else math.ceil(now - each) for each in (spare.complete_at, spare.as_of))
-    problem = mirror_attributes.printable(tree.cause_of(error)) if error else ""
+    problem = printable(tree.cause_of(error)) if error else ""
     return ReplicationLag(int(clock.epoch_s()), problem=problem, lag_s=lag_s, flow_s=flow_s)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from agents.common.formats.mirror_attributes import printable
+from agents.common.foreign_text import printable
 from agents.storage.mirror import trash, tree
 from agents.storage.mirror.scope import Scope, is_within, order_of
 from agents.storage.mirror.trash import ASIDE, BATCH_S, BIN, BURST_S, Batch, MassDeletion, Trash

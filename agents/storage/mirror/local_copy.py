@@ -15,6 +15,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, Final
 
+from agents.common.foreign_text import escape_path
 from agents.common.formats.mirror_attributes import Overruled
 from agents.storage.mirror import local_edits, mounts, rules, scan, tree
 from agents.storage.mirror.journal import Journal
@@ -108,7 +109,7 @@ class LocalCopy:
         order = self.overruled
         if order is None or order.scope != self.scope.digest or order.is_done(self.notes.era, self.notes.scope):
             return False
-        return self.scope.root_of(name) in order.roots and any(
+        return escape_path(self.scope.root_of(name)) in order.roots and any(
             each[0] >= order.era for each in self.notes.terms.values()
         )
 

@@ -45,7 +45,7 @@ def _evidence(scope: Scope, ledger: Ledger, units: Sequence[str]) -> Evidence:
 
 
 def _perform(_: str, order: dict[str, Any]) -> dict[str, Any]:
-    wanted = Scope(tuple(order["paths"]), tuple(order["exclude"]))
+    wanted = Scope.of(order["paths"], order["exclude"])
     if mistakes := wanted.mistakes():
         raise ValueError(mistakes[0])
     return examine(wanted, Path(order["home"]), order["units"])._asdict()

@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
-from agents.common.formats.mirror_attributes import printable
+from agents.common.foreign_text import printable
 from agents.common.linux import xattrs
 from agents.common.linux.syscalls import by_library
 from agents.common.process import programs

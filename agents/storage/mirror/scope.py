@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Final
+
+from agents.common.foreign_text import unescape_path
 
 SHELF: Final = ".vigil-folders"
 """The agent's own folder at the top of a file system."""
@@ -44,6 +47,11 @@ class Scope:
     roots: tuple[str, ...]
     excluded: tuple[str, ...] = ()
 
+    @classmethod
+    def of(cls, paths: Iterable[str], excluded: Iterable[str]) -> Scope:
+        """Return the scope with the real names of the folders, from their form in the configuration."""
+        return cls(tuple(map(unescape_path, paths)), tuple(excluded))
+
     @property
     def digest(self) -> str:
         return hashlib.sha256(ascii((sorted(self.roots), sorted(self.excluded))).encode()).hexdigest()[:12]
@@ -51,7 +59,7 @@ class Scope:
     def mistakes(self) -> list[str]:
         found = []
         for root in self.roots:
-            if not _is_plain(root) or not root.isprintable():
+            if not _is_plain(root):
                 found.append(f"the folder is {root!r}; expected an absolute path such as /srv/shop")
             elif own := next((each for each in _NOTHING_IN if is_within(root, each) or is_within(each, root)), ""):
                 found.append(f"each node needs its own {own}; expected a folder of the application instead of {root}")

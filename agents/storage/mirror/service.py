@@ -9,6 +9,7 @@ import time
 from typing import Final
 from xml.etree import ElementTree
 
+from agents.common.foreign_text import unescape_path
 from agents.sdk import AgentFailure
 from agents.sdk.agent import cluster_tool
 from agents.storage.mirror.agent import Folders
@@ -25,7 +26,8 @@ class Service:
     """`failure`: why the last reload has failed."""
 
     def __init__(self, given: Folders) -> None:
-        self._given, self._triggers, self.failure = given, shlex.split(given.reload_on), ""
+        self._given, self.failure = given, ""
+        self._triggers = list(map(unescape_path, shlex.split(given.reload_on)))
         self._due: float | None = None
         self._reloading: threading.Thread | None = None
         self._asked, self._unmanaged = -TRUST_S, False

@@ -36,6 +36,7 @@ from typing import TYPE_CHECKING, Any, Final
 from lxml import etree
 
 from agents.common import known_agents, secrecy
+from agents.common.foreign_text import printable
 from agents.common.ipc.errors import ApiError
 from agents.runner.paths import AgentPaths
 from agents.runner.systemd.units import unit_name
@@ -315,13 +316,19 @@ def _inputs(state_dir: Path, wanted: Wanted) -> Iterator[Path]:
 def _end_of(path: Path, size: int = LOG_BYTES) -> str:
     with path.open("rb") as file:
         file.seek(max(0, path.stat().st_size - size))
-        return file.read().decode("utf-8", "replace")
+        return _as_text(file.read())
 
 
 def _journal(wanted: Wanted, unit: str = "vigild", *options: str) -> str:
     span = [f"--since=@{int(wanted.begin_s)}", f"--until=@{int(wanted.end_s) + 1}"]
     command = ["journalctl", "--no-pager", "-o", "short-iso-precise", "-u", unit, *span, *options]
-    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+    return _as_text(subprocess.run(command, capture_output=True, check=True, timeout=60).stdout)
+
+
+def _as_text(log: bytes) -> str:
+    """Return a log that a person can print in a terminal."""
+    lines = log.decode("utf-8", "backslashreplace").split("\n")
+    return "\n".join("\t".join(map(printable, line.split("\t"))) for line in lines)
 
 
 def main() -> int:

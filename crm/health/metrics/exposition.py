@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from agents.common.foreign_text import printable
+
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 _NAME: Final = re.compile(r"[a-zA-Z_:][a-zA-Z0-9_:]*\Z")
 _LABEL: Final = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*\Z")
@@ -83,5 +85,5 @@ def _label(name: str) -> str:
 
 
 def _escaped(text: str, *, quotes: bool = True) -> str:
-    text = text.replace("\\", "\\\\").replace("\n", "\\n")
+    text = "\\n".join(printable(line).replace("\\", "\\\\") for line in text.split("\n"))
     return text.replace('"', '\\"') if quotes else text

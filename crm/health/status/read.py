@@ -7,6 +7,7 @@ from typing import Any
 
 from lxml import etree
 
+from agents.common.foreign_text import printable
 from agents.runner.diagnosis import hints
 from crm.admin.verbs.constraints.bans import read_bans
 from crm.admin.verbs.replicas import replication
@@ -200,7 +201,7 @@ def _failures(state: ClusterState, down: Container[str]) -> list[Failure]:
             failed.entry.interval_ms,
             failed.entry.rc,
             outcome(failed.entry.rc, failed.entry.status),
-            once(without_stamps(failed.entry.xml.get("exit-reason") or "")),
+            printable(once(without_stamps(failed.entry.xml.get("exit-reason") or ""))),
             max(0, failed.entry.last_rc_change),
             _is_ignored(state, failed),
             failure_hint(failed.entry.xml),

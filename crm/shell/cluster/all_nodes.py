@@ -22,6 +22,7 @@ from typing import Annotated, Final
 
 import typer
 
+from agents.common.foreign_text import decode, printable, unescape_path
 from crm import config as configuration
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import ShellError
@@ -180,7 +181,7 @@ def _diff_folder(shell: Shell, path: Path, chosen: Sequence[Host]) -> None:
         lines = [f"  {path / name}: {text}" for code, name in items if (text := _meaning(code, host.node))]
         differs = differs or bool(lines or ended.returncode)
         verdict = f"FAILED: {_words(ended.stderr)}" if ended.returncode else "differs" if lines else "the same"
-        for line in (f"[{host.node}] {verdict}", *lines):
+        for line in (f"[{host.node}] {verdict}", *map(printable, lines)):
             shell.say(line)
     if differs:
         raise typer.Exit(1)
@@ -257,14 +258,14 @@ def diff(
     Owner, group and mode count, too. Exit code 1: there is a difference.
     """
     shell = shell_of(context)
-    path = file.absolute()
+    path = Path(unescape_path(str(file))).absolute()  # The status prints paths with escapes.
     if path.is_dir():
         _diff_folder(shell, path, hosts(config, nodes or (), with_this=False))
         return
     try:
         mine, rights = path.read_bytes(), _rights(path)
     except OSError as error:
-        raise ShellError(f"cannot read {path}: {error.strerror}") from None
+        raise ShellError(f"cannot read {printable(str(path))}: {error.strerror}") from None
     chosen = hosts(config, nodes or (), with_this=False)
     differs = False
     place = shlex.quote(str(path))
@@ -281,7 +282,7 @@ def diff(
             if (there := _rights_there(last)) != rights:
                 shell.say(f"  owner and mode: {' '.join(rights)} here, {' '.join(there)} on {host.node}")
             for line in _difference(mine, theirs, path, host.node, checksum=checksum):
-                shell.say(line)
+                shell.say("\t".join(map(printable, line.split("\t"))))
     if differs:
         raise typer.Exit(1)
 
@@ -292,5 +293,5 @@ def _difference(mine: bytes, theirs: bytes, path: Path, node: str, *, checksum: 
             f"  {hashlib.sha256(data).hexdigest()}  {name}"
             for data, name in ((mine, os.uname().nodename), (theirs, node))
         ]
-    here, there = (data.decode(errors="replace").splitlines() for data in (mine, theirs))
+    here, there = (decode(data).splitlines() for data in (mine, theirs))
     return list(difflib.unified_diff(here, there, f"{path} here", f"{path} on {node}", lineterm=""))

@@ -78,6 +78,11 @@ class Arrangement:
     def scope(self) -> Scope:
         return Scope(self.mirror.listed("paths"), self.mirror.listed("exclude"))
 
+    @property
+    def _digest(self) -> str:
+        """The keepers make it from the real names."""
+        return Scope.of(self.scope.roots, self.scope.excluded).digest
+
     def warning_in(self, work: Work) -> Work:
         """Return a plan that also warns of the stores."""
         texts = (
@@ -168,7 +173,7 @@ class Arrangement:
         data, record = _copies(state, self.mirror), _record(state, self.mirror.id)
         if data is None or record is None or not data.primaries:
             return ""
-        return catching_up.lacking([(data, data.standbys)]) if record.database == self.scope.digest else "the record"
+        return catching_up.lacking([(data, data.standbys)]) if record.database == self._digest else "the record"
 
     def _write(self, configuration: Configuration) -> None:
         if not self.scope.roots:
@@ -191,7 +196,7 @@ class Arrangement:
 
     def _overrule(self, target: Target, era: int | None) -> None:
         name = mirror_attributes.OVERRULED.format(self.mirror.id)
-        value = None if era is None else mirror_attributes.Overruled(era, self.scope.digest, self.compared).value
+        value = None if era is None else mirror_attributes.Overruled(era, self._digest, self.compared).value
         for node in self.overruled:
             with suppress(ApiError):  # Then its files raise a warning.
                 target.call("attribute.update", node=node, name=name, value=value, lifetime="reboot")

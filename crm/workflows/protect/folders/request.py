@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from agents.common.foreign_text import written_path
 from agents.storage.mirror.scope import is_within
 
 
@@ -60,4 +61,4 @@ class FolderRequest:
 
 
 def _paths(typed: Iterable[str]) -> tuple[str, ...]:
-    return tuple(dict.fromkeys(each and os.path.normpath(each) for each in typed))
+    return tuple(dict.fromkeys(each and written_path(os.path.normpath(each)) for each in typed))

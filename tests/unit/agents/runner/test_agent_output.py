@@ -25,7 +25,7 @@ from agents.types import AgentId, ExecStatus, Operation, OperationResult
         ("INFO:root:ready", Line(INFO, "ready")),
         ("ERROR: ERROR: twice", Line(ERROR, "ERROR: twice")),
         ("bind(): Address already in use", Line(PLAIN, "bind(): Address already in use")),
-        ("\x1b[31mred\x1b[0m\tand\x07 more", Line(PLAIN, "red   and  more")),
+        ("\x1b[31mred\x1b[0m\tand\x07 more", Line(PLAIN, "red   and\\x07 more")),
         ("Information: this is a sentence", Line(PLAIN, "Information: this is a sentence")),
     ],
 )

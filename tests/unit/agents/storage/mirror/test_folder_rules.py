@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from agents.common.foreign_text import printable
 from agents.common.formats import mirror_attributes
 from agents.common.formats.replication_record import ReplicationRecord
 from agents.storage.mirror import inventory, log_rotations, rules, tree
@@ -66,7 +67,7 @@ def test_no_received_name_leaves_the_folder() -> None:
     for name in accepted:
         assert os.path.normpath(name) == name and Path(name).is_relative_to("/srv/shop")
         assert not any(each in f"{name}/" for each in (".tmp/", "/a/a/", "/.vigil-folders/", "\0"))
-        assert mirror_attributes.printable(name).isprintable()
+        assert printable(name).isprintable()
 
 
 def test_a_walk_is_sorted_and_follows_no_link(tmp_path: Path) -> None:
