@@ -110,7 +110,7 @@ def judged(
 def _tried(
     test: Test, notes: Notes, basis: str, settings: Settings, comes_later: Callable[[str], bool] | None
 ) -> Iterator[HostProblem]:
-    key = digest_of((basis + ascii(test.line)).encode())
+    key = digest_of((basis + ascii(test.words)).encode())
     if notes.get(test.item) == key:
         return
     try:
@@ -124,7 +124,8 @@ def _tried(
     where = next((f" at {each[0]}" for each in known), "")
     cause = f"its settings fail the test `{test.line}`{where}"
     command = f"runuser -u {test.user} -- {test.line}" if test.user not in ("", "root", "0") else test.line
-    yield HostProblem(Unmet.TEST_FAILED, cause, "to see why", command, item=test.item)
+    remedy = "to see why, with the values of the unit's variables" if test.variables else "to see why"
+    yield HostProblem(Unmet.TEST_FAILED, cause, remedy, command, item=test.item)
 
 
 def _errors(said: str) -> str:

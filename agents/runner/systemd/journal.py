@@ -2,7 +2,7 @@
 
 Theory of operation. systemd says only how a program ended. The program's own words are in the journal. They become the
 operation's output, which the log and the events keep. The most telling line joins the exit reason. The recovery waits
-meanwhile, so a journal that is slow or missing is left out.
+meanwhile, so a journal that is slow or missing is left out. So is one whose unit's secrets cannot be read in time.
 """
 
 from __future__ import annotations
@@ -14,13 +14,16 @@ import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
+from agents.common import secrecy
 from agents.common.foreign_text import printable
+from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner import priority
 from agents.runner.command import clean_reason
 from agents.runner.diagnosis import agent_output
 from agents.runner.process import Ended, run_process
+from agents.runner.systemd import variables
 from agents.types import ExecStatus, OperationResult
 
 LINES: Final = 12
@@ -28,7 +31,19 @@ MAX_WIDTH: Final = 500
 """Characters of each line of an excerpt."""
 _SUMMARY: Final = re.compile(r"configuration file \S+ test failed|Action '\w+' failed|error log may have more")
 """The last lines of nginx and Apache. The cause comes before them."""
-_readers: Final[set[asyncio.Task[Ended | None]]] = set()
+
+
+class _Log(NamedTuple):
+    """`secrets`: those of the units that have written it."""
+
+    ended: Ended
+    secrets: set[str]
+
+    def hide(self, line: str) -> str:
+        return secrecy.covered(line, self.secrets, mask=agent_output.COVER)
+
+
+_readers: Final[set[asyncio.Task[_Log | None]]] = set()
 """The event loop keeps no reference to its tasks."""
 
 
@@ -36,26 +51,34 @@ async def last_lines(unit: str, since_s: float, environment: Mapping[str, str], 
     """Return what the programs of a unit have logged last, without secrets. `since_s` is monotonic."""
     # systemd's own lines count, too. With --since, older versions print the first lines instead of the last.
     options = ("--boot", f"--lines={2 * LINES}", "--output=json", "--output-fields=MESSAGE,_PID", f"--unit={unit}")
-    ended = await _read(options, environment, limit_s)
-    return [agent_output.covered(line, {}) for line in messages(ended.stdout, since_s)][-LINES:] if ended else []
+    log = await _read([unit], options, environment, limit_s)
+    return list(map(log.hide, messages(log.ended.stdout, since_s)))[-LINES:] if log else []
 
 
 async def excerpt(units: Sequence[str], count: int, environment: Mapping[str, str], limit_s: float) -> list[str] | None:
     """Return the last lines of some units for a person, without secrets. None if the journal cannot be read."""
     options = ("--quiet", "--no-hostname", f"--lines={count}", *(f"--unit={each}" for each in units))
-    if (ended := await _read(options, environment, limit_s)) is None or ended.code != 0:
+    if (log := await _read(units, options, environment, limit_s)) is None or log.ended.code != 0:
         return None
-    lines = ended.stdout.decode(errors="backslashreplace").splitlines()[-count:]
-    return [printable(agent_output.covered(each, {}).expandtabs())[:MAX_WIDTH] for each in lines]
+    lines = log.ended.stdout.decode(errors="backslashreplace").splitlines()[-count:]
+    return [printable(log.hide(each).expandtabs())[:MAX_WIDTH] for each in lines]
 
 
-async def _read(options: Sequence[str], environment: Mapping[str, str], limit_s: float) -> Ended | None:
-    async def run() -> Ended | None:
-        program = shutil.which("journalctl", path=environment.get("PATH")) or "journalctl"
+async def _read(
+    units: Sequence[str], options: Sequence[str], environment: Mapping[str, str], limit_s: float
+) -> _Log | None:
+    async def call(name: str, *words: str) -> Ended:
+        program = shutil.which(name, path=environment.get("PATH")) or name
+        return await run_process((program, *words), environment, round(limit_s * 1000), favour=priority.for_tool())
+
+    async def run() -> _Log | None:
         with suppress(OSError):
-            return await run_process(
-                (program, *options), environment, round(limit_s * 1000), favour=priority.for_tool()
+            ended, shown = await asyncio.gather(
+                call("journalctl", *options), call("systemctl", *variables.SHOW, *units)
             )
+            if shown.code == 0:
+                text = shown.stdout.decode(errors="replace")
+                return _Log(ended, await in_loose_thread(lambda: variables.find_secrets_in(text)))
         return None
 
     reader = asyncio.create_task(run())

@@ -7,15 +7,17 @@ import re
 import shlex
 import shutil
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from functools import cached_property
-from pathlib import Path
-from typing import Final
+from itertools import groupby, zip_longest
+from typing import Final, NamedTuple
 
 from agents.checks.check import SETTINGS
 from agents.checks.config_test import SEARCHED, Test
 from agents.checks.notes import Notes
 from agents.checks.settings import Settings
+from agents.common.foreign_text import command_line
+from agents.common.secrecy import without_values
+from agents.runner.systemd import variables
 from agents.runner.systemd.parts import commands, is_interpreter
 from agents.services.units import known_programs, packages
 from agents.services.units.facts import Unit
@@ -32,13 +34,21 @@ _VARIABLE: Final = re.compile(r"\$\{(\w+)\}|\$(\w+)")
 _MADE: Final = {"StateDirectory": "/var/lib", "CacheDirectory": "/var/cache", "LogsDirectory": "/var/log"}
 
 
+class _Word(NamedTuple):
+    """A word of a command. `written`: the word of the unit from which it comes, with the names of its variables."""
+
+    value: str
+    written: str
+
+
 class UnitSettings:
     """A loaded unit on this machine. `family`: its properties, and then those of its parts."""
 
     def __init__(self, unit: Unit, family: Sequence[Properties], notes: Notes, follows: Callable[[str], bool]) -> None:
         self.unit, self.family, self.notes, self.follows = unit, family, notes, follows
         self.stem = re.split(r"@|\.\w+$", unit.name)[0]
-        self._start = next((each for each in self._commands("ExecStart")), [""])
+        self._start_words = next(self._commands("ExecStart"), [_Word("", "")])
+        self._start = [each.value for each in self._start_words]
         self._program = os.path.basename(self._start[0])
         self.row = known_programs.row_of((self._program, self.stem))
 
@@ -49,7 +59,7 @@ class UnitSettings:
 
     def listed(self, key: str) -> list[str]:
         """Return the words of a property, in the whole family."""
-        return [word for each in self.family for word in _words(each.get(key, ""))]
+        return [word for each in self.family for word in variables.split_words(each.get(key, ""))]
 
     def declared(self, *keys: str) -> list[str]:
         """Return the folders that systemd makes for the unit, as the unit names them."""
@@ -74,7 +84,8 @@ class UnitSettings:
         for each in self.family:
             found.add(_definition(each, is_packaged=bool(self.package.name)))
             found.mention(each.get("Environment", ""))
-        for words in self._commands("ExecStart", everywhere=True):
+        for command in self._commands("ExecStart", everywhere=True):
+            words = [each.value for each in command]
             found.add(_given_settings(words, self.folder))
             found.mention(shlex.join(words[1:]))
         return found.add(f"/etc/{os.path.basename(each)}" for each in hosted(found))
@@ -94,7 +105,13 @@ class UnitSettings:
         if any(map(own.get, _OTHER_VIEW)) or own.get("DynamicUser") == "yes":
             return None
         words = self._test_of_unit() or self._test_of_table()
-        return Test(words, own.get("User", ""), self._variables, self.folder) if words else None
+        if not words:
+            return None
+        # All words of one variable share its name.
+        written = (word for word, _ in groupby(each.written for each in words))
+        secrets = variables.find_secrets(own)
+        shown = command_line(without_values(each, secrets) for each in written)
+        return Test([each.value for each in words], own.get("User", ""), self._variables, self.folder, shown)
 
     @property
     def _names(self) -> list[str]:
@@ -103,63 +120,57 @@ class UnitSettings:
 
     @cached_property
     def _environment_files(self) -> list[str]:
-        texts = (each.get("EnvironmentFiles", "") for each in self.family)
-        return [path for text in texts for path in re.findall(r"(?m)^(/.*) \(ignore_errors=\w+\)$", text)]
+        return [path for each in self.family for path in variables.find_files(each)]
 
     @cached_property
     def _variables(self) -> dict[str, str]:
-        pairs = self.listed("Environment")
-        for path in filter(os.path.isfile, self._environment_files):
-            with suppress(OSError):
-                lines = Path(path).read_text("utf-8-sig", "replace").replace("\0", "").splitlines()
-                pairs += (" ".join(_words(line)) for line in lines if re.match(r"\s*\w+=", line))
-        return {name: value for name, _, value in (each.partition("=") for each in pairs) if name}
+        return variables.read(self.family)
 
-    def _commands(self, key: str, *, everywhere: bool = False) -> Iterator[list[str]]:
+    def _commands(self, key: str, *, everywhere: bool = False) -> Iterator[list[_Word]]:
         """Yield the words of some commands, with the values of their variables."""
         for unit in self.family if everywhere else self.family[:1]:
             for program, line, _ in commands(unit, key):
-                expanded = _VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], ""), line)
-                yield [program, *expanded.split()[1:]]
+                words = (_Word(value, each) for each in line.split()[1:] for value in self._expand(each).split())
+                yield [_Word(program, program), *words]
 
-    def _test_of_unit(self) -> list[str]:
+    def _expand(self, word: str) -> str:
+        return _VARIABLE.sub(lambda found: self._variables.get(found[1] or found[2], ""), word)
+
+    def _test_of_unit(self) -> list[_Word]:
         """Return a command that the unit runs before its start, if that can only be a test."""
         if re.search("privileged|no-setuid", self.family[0].get("ExecStartPreEx", "")):
             return []
-        for program, *rest in self._commands("ExecStartPre"):
+        for words in self._commands("ExecStartPre"):
+            program, *rest = (each.value for each in words)
             others = [each for each in rest if not _TESTS.fullmatch(each)]
             is_own = program == self._start[0] and not is_interpreter(self._program) and others != rest
             if (is_own or "checkconf" in os.path.basename(program)) and all(each[0] in "-/" for each in others):
-                return [program, *rest]
+                return words
         return []
 
-    def _test_of_table(self) -> list[str]:
+    def _test_of_table(self) -> list[_Word]:
         if not self.row.test:
             return []
-        name, *words = self.row.test.split()
+        name, *options = self.row.test.split()
         # A unit may only have the name of a known program, and run something else.
         if self._program not in self.row.names.split() and not self.package.name:
             return []
-        program = shutil.which(name, path=f"{os.path.dirname(self._start[0]) or '/bin'}:{SEARCHED}")
+        if not (program := shutil.which(name, path=f"{os.path.dirname(self._start[0]) or '/bin'}:{SEARCHED}")):
+            return []
+        words = [_Word(each, each) for each in (program, *options)]
         passes = {each.rstrip("="): each.endswith("=") for each in self.row.passes.split()}
-        for word, following in zip(self._start[1:], (*self._start[2:], ""), strict=False):
-            option, joined, value = word.partition("=")
+        for word, following in zip_longest(self._start_words[1:], self._start_words[2:], fillvalue=_Word("", "")):
+            option, joined, value = word.value.partition("=")
             if option in passes:
-                words += [value or following] if passes[option] else [word] if joined else [word, following]
-        return [program, *words] if program else []
+                alone = _Word(value, word.written.removeprefix(f"{option}=")) if value else following
+                words += [alone] if passes[option] else [word] if joined else [word, following]
+        return words
 
 
 def hosted(settings: Settings) -> list[str]:
     """Return the packaged applications that a server runs, such as /usr/share/wordpress."""
     found = (re.match(r"/usr/share/[^/]+", each) for each in settings.named)
     return sorted({each[0] for each in found if each and os.path.isdir(each[0])})
-
-
-def _words(text: str) -> list[str]:
-    try:
-        return shlex.split(text)
-    except ValueError:
-        return text.split()
 
 
 def _definition(unit: Properties, *, is_packaged: bool) -> Iterator[str]:

@@ -39,6 +39,7 @@ from agents.common import known_agents, secrecy
 from agents.common.foreign_text import printable
 from agents.common.ipc.errors import ApiError
 from agents.runner.paths import AgentPaths
+from agents.runner.systemd import variables
 from agents.runner.systemd.units import unit_name
 from crm.admin.verbs import overview
 from crm.admin.verbs.report_secrets import ReportSecrets
@@ -271,10 +272,7 @@ def _files_of_this_node(report: _Report) -> None:
     if not paths.get("log_file"):
         report.put("logs/journal.txt", lambda: _journal(report.wanted))
     for unit in units:
-        report.put(
-            f"logs/units/{Path(unit).name}.txt",
-            partial(_journal, report.wanted, unit, "--reverse", f"--lines={UNIT_LINES}"),
-        )
+        report.put(f"logs/units/{Path(unit).name}.txt", partial(_unit_journal, report.wanted, unit))
     for name, path in databases.items():
         if os.path.lexists(path):  # A node that never had a copy has no log.
             report.put(f"logs/{name}/{path.name}", partial(_database_log, path))
@@ -323,6 +321,12 @@ def _journal(wanted: Wanted, unit: str = "vigild", *options: str) -> str:
     span = [f"--since=@{int(wanted.begin_s)}", f"--until=@{int(wanted.end_s) + 1}"]
     command = ["journalctl", "--no-pager", "-o", "short-iso-precise", "-u", unit, *span, *options]
     return _as_text(subprocess.run(command, capture_output=True, check=True, timeout=60).stdout)
+
+
+def _unit_journal(wanted: Wanted, unit: str) -> str:
+    shown = subprocess.run(["systemctl", *variables.SHOW, unit], capture_output=True, check=True, timeout=60).stdout
+    values = map(printable, variables.find_secrets_in(shown.decode(errors="replace")))
+    return secrecy.without_values(_journal(wanted, unit, "--reverse", f"--lines={UNIT_LINES}"), values)
 
 
 def _as_text(log: bytes) -> str:

@@ -37,8 +37,10 @@ def test_the_log_of_a_database_is_there_and_variables_are_hidden(options, tmp_pa
     monkeypatch.setenv("HA_RSCTMP", str(tmp_path))
     for each in (log, own, tmp_path / "Folders-wiki-files.errors"):
         each.write_text(f"ready\npodman run {options}\n")
-    (tmp_path / "journalctl").write_text(f'#!/bin/sh\necho "$@"; /bin/cat {log}\n')
-    (tmp_path / "journalctl").chmod(0o755)
+    (tmp_path / "journalctl").write_text(f'#!/bin/sh\necho "$@"; /bin/cat {log}; echo no login as zq1-of-unit\n')
+    (tmp_path / "systemctl").write_text("#!/bin/sh\necho Environment=DB_PASSWORD=zq1-of-unit\n")
+    for name in ("journalctl", "systemctl"):
+        (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     cib = CIB.format(quoteattr(f"{options} --publish 80:80"), log)
     (tmp_path / "cib").mkdir()

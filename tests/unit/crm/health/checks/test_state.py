@@ -164,6 +164,21 @@ def test_only_a_sure_test_of_the_unit_is_run(before, words):
     assert (test and (test.words, test.user)) == (words and (words, "shop"))
 
 
+@pytest.mark.parametrize(
+    ("options", "values", "shown"),
+    [
+        ("-p${WORD}", ["-pTr0ub4dor"], "'-p${WORD}'"),
+        ("$MORE", ["-v", "-xs3cret"], "'$MORE'"),
+        ("-kswordfish", ["-kswordfish"], "'-k******'"),
+    ],
+)
+def test_a_test_is_shown_without_the_values_of_its_variables(tmp_path, options, values, shown):
+    file = made(tmp_path / "env", "WORD=Tr0ub4dor\nMORE=-v -xs3cret\nAPI_TOKEN=swordfish\n")
+    before = command(f"/opt/shop/serve -t {options}")
+    test = application(ExecStartPre=before, EnvironmentFiles=f"{file} (ignore_errors=no)").test
+    assert (test.words[2:], test.line) == (values, f"/opt/shop/serve -t {shown}")
+
+
 @pytest.mark.needs("nginx")
 def test_the_test_of_a_known_program_gets_the_settings_of_its_unit():
     test = application(ExecStart=command("/usr/sbin/nginx -g daemon off; -c /etc/shop/web.conf")).test
