@@ -4,6 +4,9 @@ Theory of operation. The history has the agent's answer, but seldom the cause. M
 mistakes with a typical answer: a `monitor` that returns 1 for "stopped", an init script without `status`, a timeout
 that is too short, a file saved on Windows. `RULES` are tried in their order, and the first sentence is the hint. A rule
 only answers if its mistake is likely, because a wrong hint is worse than none.
+
+An exit reason may quote an application's log, so anybody may have written it. No hint advises to change an owner or to
+delete a file, and each word that it takes from the reason into a command is quoted.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from agents.common.foreign_text import command_line
 from agents.runner.diagnosis.agent_output import names_failure
 from agents.runner.diagnosis.ports import port_in
 from agents.types import ExecStatus, OcfCode, Standard
@@ -287,9 +291,9 @@ def _system(failure: Failure) -> str:
     port = port_in(failure.reason)
     return advice.format(
         port=f"port {port}" if port else "the port",
-        folder=f" {path.rpartition('/')[0]}" if path else "",
+        folder=f" {command_line([path.rpartition('/')[0]])}" if path else "",
         file=f" {path}" if path else " a file",
-        listing=f" (ls -l {path})" if path else "",
+        listing=f" ({command_line(('ls', '-l', path))})" if path else "",
     )
 
 
@@ -297,9 +301,9 @@ def _full_disk(failure: Failure) -> str:
     found = _FULL.search(failure.reason)
     if found is None:
         return ""
-    folder = found[1]
+    folder, sizes = found[1], command_line(("du", "-xh", "--max-depth=2", found[1]))
     return (
-        f"make room on {folder} (du -xh --max-depth=2 {folder} | sort -h shows the largest folders), then: "
+        f"make room on {folder} ({sizes} | sort -h shows the largest folders), then: "
         f"crm resource cleanup {failure.resource}"
     )
 
@@ -315,9 +319,8 @@ def _not_mounted(failure: Failure) -> str:
     found = _MOUNT_MISSING.search(failure.reason)
     if found is None:
         return ""
-    return (
-        f"unless a resource of the cluster mounts it, mount {found[1]}, then: crm resource cleanup {failure.resource}"
-    )
+    mount = command_line(("mount", found[1]))
+    return f"unless a resource of the cluster mounts it, {mount}, then: crm resource cleanup {failure.resource}"
 
 
 _REFUSED: Final = re.compile(
@@ -330,7 +333,10 @@ def _not_theirs(failure: Failure) -> str:
     if found is None:
         return ""
     path, user = found["path"], found["user"]
-    return f"give it to {user} (chown -R {user} {path}), then: crm resource cleanup {failure.resource}"
+    return (
+        f"if {path} belongs to this service, give the user {user} the right to use it "
+        f"({command_line(('namei', '-l', path))} shows the rights), then: crm resource cleanup {failure.resource}"
+    )
 
 
 def _no_network(failure: Failure) -> str:

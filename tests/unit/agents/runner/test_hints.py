@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+import shlex
+
 import pytest
 
 from agents.runner.diagnosis.hints import SHORT_LIFE, Failure, hint, of_entry
@@ -21,7 +24,7 @@ from agents.types import ExecStatus
             Failure(
                 "ocf", "pgsql", "start", rc=4, reason="Directory /srv/db is not writable by postgres", resource="db"
             ),
-            "give it to postgres (chown -R postgres /srv/db), then: crm resource cleanup db",
+            "give the user postgres the right to use it (namei -l /srv/db shows the rights), then: crm resource cleanup db",
         ),
         (Failure("ocf", "it", "start", rc=2, reason="it: 5: Syntax error: end of file unexpected"), "sh -n"),
         (Failure("ocf", "it", "start", rc=2, reason="port is no number"), "--validate"),
@@ -161,3 +164,20 @@ def test_a_failure_is_read_from_the_status_section() -> None:
     failure = of_entry({"id": "web:1", "class": "ocf", "provider": "x", "type": "it"}, entry)
     assert failure == Failure("ocf", "it", "start", 0, 1, int(ExecStatus.TIMEOUT), "", 0, "web", "x")
     assert of_entry({}, {"rc-code": "?"}).rc == 1
+
+
+@pytest.mark.parametrize("path", ["/etc", "/srv/x;id>/tmp/y", "/a/$(id)", "/a/`id`|sh", "/a/it's", "/a/*"])
+@pytest.mark.parametrize(
+    ("said", "command"),
+    [
+        ("{} is not writable by user odd", r"\((namei -l .*) shows"),
+        ("{} is not owned by odd", r"\((namei -l .*) shows"),
+        ("the disk of {} is full", r"\((du .*) \| sort"),
+        ("{} is not mounted, although", r", (mount .*), then"),
+    ],
+)
+def test_a_line_of_a_log_gives_no_files_away_and_stays_one_word(said: str, command: str, path: str) -> None:
+    advice = hint(Failure("systemd", "shop", "monitor", 10_000, reason=f"it logged: {said.format(path)}"))
+    (line,) = re.findall(command, advice)
+    assert shlex.split(line)[-1] == path and line.endswith(shlex.quote(path))
+    assert not re.search(r"\b(chown|chmod|rm)\b", advice)
