@@ -17,7 +17,10 @@ def reason_in(client: str) -> str:
 
 
 class Recent:
-    """The last different reasons. Each has its `text`, the node that it was given `on`, and `time_ms`."""
+    """The last different reasons. Each has its `text`, the node that it was given `on`, and `time_ms`.
+
+    A remark also has its author in `by`, because no change of the configuration names that user.
+    """
 
     def __init__(self) -> None:
         self.reasons: list[dict[str, Any]] = []
@@ -26,6 +29,7 @@ class Recent:
         """Take a record. Older ones may come later."""
         if record["event"] in KINDS and (text := record.get("text") or reason_in(str(record.get("by")))):
             new = {"text": text, "on": record.get("on") or record["node"], "time_ms": record["time_ms"]}
+            new |= {"by": record["by"]} if record["event"] == "remark" and record.get("by") else {}
             last = {each["text"]: each for each in sorted((*self.reasons, new), key=_time_ms)}
             self.reasons = sorted(last.values(), key=_time_ms)[-MAX_SHOWN:]
 

@@ -40,7 +40,6 @@ CHECKED: Final = frozenset(
             "cib.version",
             "cib.brief",
             "cib.changes",
-            "events.remark",
             "status",
             "membership",
             "node.ping",
@@ -120,7 +119,10 @@ def guard(call: Call, document: etree._Element) -> None:
     if call.method in CHECKED:
         return
     visitor = Visitor(call, document)
-    if call.method in READING:
+    if call.method == "events.remark":  # Everybody's status shows it as the reason of a change.
+        if visitor.writes() == []:
+            raise ApiError(errors.PERMISSION_DENIED, f"permission denied: user {visitor.user} may change nothing")
+    elif call.method in READING:
         if not visitor.reads_everything:
             text = f"permission denied: {call.method} needs permission to read the whole CIB"
             raise ApiError(errors.PERMISSION_DENIED, text)

@@ -39,4 +39,5 @@ def earlier_reasons(state: ClusterState, about: Mapping[str, Any]) -> Iterator[F
         at_s = each["time_ms"] / 1000
         if each["text"] != last and state.now - at_s <= SHOWN_S:
             when = time.strftime("%a %H:%M", time.localtime(at_s))
-            yield Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Change on {each['on']}, {when}: {each['text']}.")
+            by = f", by {each['by']}" if each.get("by") else ""
+            yield Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Change on {each['on']}, {when}{by}: {each['text']}.")

@@ -96,6 +96,14 @@ def test_a_method_that_reveals_everything_needs_full_read_permission(method: str
     access.guard(_call(method), _document(("read", ALL)))
 
 
+def test_only_a_user_who_may_change_something_can_give_a_reason() -> None:
+    for permissions in ((), (("read", ALL),)):
+        with pytest.raises(ApiError, match="may change nothing"):
+            access.guard(_call("events.remark"), _document(*permissions))
+    for document in (_document(("write", WEB)), _document(("write", ALL)), _document(enabled=False)):
+        access.guard(_call("events.remark"), document)
+
+
 def test_earlier_versions_are_read_under_the_current_acls() -> None:
     today = _document(("read", ALL), ("deny", 'reference="db"'))
     earlier = _document(enabled=False)

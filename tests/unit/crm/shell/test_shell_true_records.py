@@ -37,6 +37,12 @@ def test_the_last_different_reasons_are_kept() -> None:
     assert [(each["text"], each["time_ms"]) for each in recent.reasons] == [("a", 2), ("b", 3), ("c", 7)]
 
 
+def test_a_remark_keeps_its_author() -> None:
+    recent = Recent()
+    recent.on_record({"event": "remark", "time_ms": 1, "by": "ann", "node": "n1", "text": "new disk"})
+    assert recent.reasons == [{"text": "new disk", "on": "n1", "time_ms": 1, "by": "ann"}]
+
+
 def test_a_mistyped_node_is_not_reported_as_quiet(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     log = tmp_path / "events.jsonl"
     log.write_text(json.dumps({"event": "dc", "dc": "n1", "node": "n1", "time_ms": 1, "order": 1}))
