@@ -29,6 +29,7 @@ from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import cache, cached_property
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -72,6 +73,7 @@ class State:
         self._mounts = mounts.mounted()
         self._own = (*application.row.own.split(), *application.made("CacheDirectory", "LogsDirectory"))
         self._output: set[str] = set()
+        self._data_folders: dict[str, bool] = {}
         self._chosen: dict[str, set[int]] = {}
         """The users who have chosen a place; none if root has named it, too."""
         self.refused: dict[str, Place] = {}
@@ -79,16 +81,15 @@ class State:
 
     def places(self) -> list[Place]:
         firm = _outermost(self._firm())
-        named = _outermost(
-            {path: why for path, why in self._named() if not any(is_within(path, each) for each in firm)}
-        )
-        found = [
+        named = _outermost({path: why for path, why in self._named() if not _is_below(path, firm) and path not in firm})
+        found = (
             replace(self._looked_at(part, why, is_firm=path in firm, beside=firm), chosen_by=self._choosers(path))
             for path, why in (*firm.items(), *named.items())
             for part in self._parts(path)
-        ]
+        )
         # Of a folder that follows in part, the rest only matters if it has files.
-        return [each for each in found if each.path in (*firm, *named) or each.digest or each.written][:MAX_PLACES]
+        counted = (each for each in found if each.path in firm or each.path in named or each.digest or each.written)
+        return list(islice(counted, MAX_PLACES))
 
     def writers(self) -> dict[str, list[str]]:
         """Return who may write in each followed place that has files: its owner, and the unit's users."""
@@ -97,20 +98,25 @@ class State:
 
     def with_host_name(self) -> list[str]:
         """Return the open paths that have the name of this host. Old folders and the names of mails do not count."""
-        host, found = socket.gethostname().partition(".")[0], set()
+        host, found = socket.gethostname().partition(".")[0], set[str]()
         word = re.compile(rf"(?<![a-z0-9]){re.escape(host)}(?![a-z0-9])", re.IGNORECASE)
         # A host is often called after its application.
         if word.search(f"{self._application.unit.name} {self._application.package.name} data db mail www files"):
             return []
-        for path in (
-            each for each in self._open if self._is_data(each) and not re.search("/(tmp|new|cur)/[^/]*$", each)
-        ):
-            if (match := word.search(path)) and not self._is_scratch(path):
+        for path in self._open:
+            if len(found) >= MAX_PLACES:
+                break
+            if (
+                (match := word.search(path))
+                and not re.search("/(tmp|new|cur)/[^/]*$", path)
+                and not self._is_scratch(path)
+            ):
                 found.add(path[: match.end()] + path[match.end() :].partition("/")[0])
-        return sorted(found)[:MAX_PLACES]
+        return sorted(found)
 
     def open_in(self, place: str) -> list[str]:
-        return [each for each in self._open if is_within(each, place)]
+        inside = f"{place.rstrip('/')}/"
+        return [each for each in self._open if each.startswith(inside) or each == place]
 
     @cached_property
     def accounts(self) -> set[int]:
@@ -172,7 +178,11 @@ class State:
         volumes = (each for each in application.unit.volumes if _is_volume(each) and self._is_data(each))
         found |= dict.fromkeys(volumes, "a container has it as a volume")
         found |= {path: why for path, why in self._in_use() if path not in found}
-        for link in (one for each in sorted({*found, *self._followed}) for one in self._links_in(each)):
+        for link in (
+            one
+            for each in sorted({*islice(_outermost(found), MAX_PLACES), *self._followed})
+            for one in self._links_in(each)
+        ):
             why = f"the link {link} leads there"
             for path, choosers in self._possible([link]) if self._is_data(_target(link)) else ():
                 is_other = os.path.isdir(path) and not self._has_code(path) and not is_within(link, path)
@@ -182,14 +192,17 @@ class State:
 
     def _in_use(self) -> Iterator[tuple[str, str]]:
         """Yield the places of the open files. The right to write one file is no right to its folder."""
-        done = set[str]()
+        done, count = set(self._followed), 0
         for path, user in self._open.items():
-            if (folder := parent_of(path)) in done or self._is_scratch(path) or self._application.follows(path):
+            if count >= MAX_ENTRIES:  # Only `MAX_PLACES` of them are told.
+                return
+            if _is_below(path, done) or self._is_scratch(path) or self._application.follows(path):
                 continue
+            folder, count = parent_of(path), count + 1
             own = (each for each in (_place_of(path), folder) if not user or self._rights.may_change(user, each))
             place = path if _place_of(path) == path else next(own, path)
             if place != path:
-                done.add(folder)
+                done.add(place)
             if place == path or place not in self._chosen:
                 self._note(place, {user} - {0})
                 yield place, f"{os.path.basename(path)} is open for writing"
@@ -297,10 +310,18 @@ class State:
 
     def _is_data(self, path: str) -> bool:
         """Return whether a path is on a local disk, and could be copied. Nothing here touches it: NFS can hang."""
-        point = max((each for each in self._mounts if is_within(path, each)), key=len, default="/")
+        point = path
+        while point != "/" and point not in self._mounts:
+            point = parent_of(point)
         is_local = point == "/" or not _NO_LOCAL_DISK.fullmatch(self._mounts[point])
         is_own = _VOLATILE.match(path) or any(is_within(path, each) for each in self._own)
         return is_local and not is_own and not Scope((path,)).mistakes()
+
+    def _is_data_file(self, path: str) -> bool:
+        """Judge each folder once, because a server may have 100,000 files open. A file can be a mount of its own."""
+        if (folder := parent_of(path)) not in self._data_folders:
+            self._data_folders[folder] = self._is_data(folder)
+        return (self._data_folders[folder] and path not in self._mounts) or self._is_data(path)
 
     def _is_code(self, path: str) -> bool:
         """Return whether a file is a script or a setting. These are compared one by one."""
@@ -334,7 +355,7 @@ class State:
         for link, path in embedded_databases.open_files(self._pids):
             if link.endswith(("/fd/1", "/fd/2")):
                 self._output.add(path)
-            elif path.startswith("/") and path not in found and self._is_data(path):
+            elif path.startswith("/") and path not in found and self._is_data_file(path):
                 pid = link.split("/")[2]
                 with suppress(OSError, KeyError):
                     # The link has the rights of the descriptor (proc_pid_fd(5)). A container has other files.
@@ -363,9 +384,14 @@ def _place_of(file: str) -> str:
 
 
 def _outermost(places: Mapping[str, str]) -> dict[str, str]:
-    return {
-        path: why for path, why in places.items() if not any(path != each and is_within(path, each) for each in places)
-    }
+    return {path: why for path, why in places.items() if not _is_below(path, places)}
+
+
+def _is_below(path: str, places: Collection[str]) -> bool:
+    while path != "/":
+        if (path := parent_of(path)) in places:
+            return True
+    return False
 
 
 def _expanded(pattern: str) -> Iterator[str]:

@@ -16,6 +16,7 @@ import os
 import re
 import time
 import zlib
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -26,6 +27,8 @@ from agents.storage.mirror.tree import Entry
 
 MAX_STORES: Final = 100
 """So many stores of one service are named."""
+MAX_SAMPLED: Final = 1000
+"""So many open files are read at one look."""
 BLOCK, FIRST_BLOCKS, MAX_BLOCKS = 4096, 16, 256
 """Of a larger file, a sample has the first blocks, and others up to its end."""
 GLANCE_S: Final = 1.0
@@ -40,6 +43,7 @@ _FORMATS: Final = (
 )
 """Offset and mark of some formats. Such a file counts as soon as it is open, before its first write."""
 _SQLITE_PART: Final = re.compile(r"(?<=[^/])-(wal|shm|journal)$")
+_NUMBERS: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 _MANIFEST: Final = re.compile(r"/MANIFEST-\d+$")
 _DISPENSABLE: Final = re.compile(
     r"[/._-](lock|lck|pid)(file|\.mdb)?$|/\.[^/]+\.sw[a-p]$|/dovecot[.-][^/]*$", re.IGNORECASE
@@ -120,7 +124,7 @@ def is_store(entry: Entry, uses: Collection[Use], *, rewritten: bool) -> bool:
 
 def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep) -> list[str]:
     """Return the stores among some files at one look. An idle one counts if it is open as only a store would be."""
-    samples = list(filter(None, map(sample_of, names)))
+    samples = list(filter(None, map(sample_of, _unusual_first(names)[:MAX_SAMPLED])))
     used = uses_of([each.entry for each in samples])
     if used:
         wait(GLANCE_S)
@@ -133,6 +137,13 @@ def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep)
         if (steady or rewritten) and is_store(before.entry, uses, rewritten=rewritten):
             found.add(main_file(before.entry.name))
     return sorted(found)[:MAX_STORES]
+
+
+def _unusual_first(names: Iterable[str]) -> list[str]:
+    """Sort by how many files have a name that differs only in its numbers. A store stands out among many uploads."""
+    shapes = {name: _NUMBERS.sub("", name) for name in names}
+    counts = Counter(shapes.values())
+    return sorted(shapes, key=lambda name: (counts[shapes[name]], name))
 
 
 def open_files(pids: Iterable[str] | None = None) -> Iterator[tuple[str, str]]:

@@ -95,7 +95,8 @@ def plan(
         if accepted:
             raise
         unknown = f"Vigil could not look for state that does not follow: {getattr(error, 'message', error)}"
-        return _with(adopt.plan(target, configuration, wish, data), Proposal(wish, left=(unknown,)))
+        work = _with(adopt.plan(target, configuration, wish, data), Proposal(wish, left=(unknown,)))
+        return replace(work, warnings=(*work.warnings, unknown))  # A preview has no report.
     proposal, trial = _with_volume(target, configuration, wish, replace(proposal, data=data))
     if accepted and trial:
         work, configuration.root[:] = trial[0], list(trial[1].root)
@@ -228,7 +229,8 @@ def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[st
     facts += _of_settings(here, proposed.folders.added)
     ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
     facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
-    left = [*_refused(here, proposed), *_by_hand(here), *_differences(found, proposed.folders.added)]
+    facts += _refused(here, proposed)
+    left = [*_by_hand(here), *_differences(found, proposed.folders.added)]
     if ports and not has_address:
         left.append(f"Its clients need an address that moves with it:  crm protect {wish.units[0]} --ip ADDRESS")
     gaps = (*(each.path for each in places), *companions)

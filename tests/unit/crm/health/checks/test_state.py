@@ -3,6 +3,8 @@
 import os
 import re
 import subprocess
+from contextlib import ExitStack
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -13,6 +15,7 @@ from agents.checks.notes import Notes
 from agents.services.units import inspection, packages, state_folders
 from agents.services.units.facts import Unit
 from agents.services.units.settings import UnitSettings
+from agents.storage.mirror import embedded_databases
 from crm.health.status.read import read
 
 
@@ -213,3 +216,17 @@ def test_state_is_the_same_finding_after_a_move_and_has_its_command():
 def test_a_folder_that_may_have_code_counts_only_if_the_nodes_keep_differing(active, spare, warns):
     assert list(problems(n1=result("/srv", srv=active), n2=result(srv=spare))) == ["state-left-behind"] * warns
     assert not problems(n1=result(srv=active), n2=result(srv=spare))
+
+
+def test_the_work_for_many_open_files_does_not_grow_with_their_number(tmp_path, look, monkeypatch):
+    judged, sampled = [], []
+    monkeypatch.setattr(state_folders.Scope, "mistakes", lambda scope: judged.extend(scope.roots))
+    monkeypatch.setattr(embedded_databases, "MAX_SAMPLED", 5)
+    monkeypatch.setattr(embedded_databases, "sample_of", sampled.append)
+    names = [*(str(tmp_path / f"a/part-{each}") for each in range(200)), str(tmp_path / "a/rows.db")]
+    with ExitStack() as files:
+        for name in names:
+            files.enter_context(made(Path(name)).open("a"))
+        assert list(look().places) == ["a"]
+    assert not embedded_databases.presumed(names)
+    assert len([each for each in judged if "/part-" in each]) <= 1 and len(sampled) == 5 and names[-1] in sampled

@@ -65,6 +65,16 @@ def test_an_older_node_only_prevents_the_proposal():
     assert nodes.propose().offer is None and "shop.service" in nodes.edit.text()
 
 
+def test_the_plan_itself_says_that_the_discovery_has_failed():
+    def late(*_):
+        raise ApiError(errors.FAILED, "the step discover did not end")
+
+    nodes = Discovering()
+    nodes.of = late
+    (warning,) = (each for each in nodes.propose().warnings if "could not look for state" in each)
+    assert warning.endswith("n1: the step discover did not end")
+
+
 def test_a_test_stays_text_and_can_be_removed():
     nodes, test = Discovering(), """shop --check "$X" '#ü'"""
     nodes.propose(test=test)
@@ -146,4 +156,4 @@ def test_a_place_that_the_application_has_chosen_replaces_no_files_of_others_on_
     nodes.of = lambda _, node: answers[node]
     found = proposal.propose(nodes, nodes.edit.root, ProtectRequest.of(["shop"], IP))
     assert found.wish.folders.added == ("/srv/a",) * is_proposed
-    assert any("/srv/a is left out" in each and "n1" in each for each in found.left) is not is_proposed
+    assert any("/srv/a is left out" in each and "n1" in each for each in found.facts) is not is_proposed
