@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import pwd
 import re
-import shlex
 import shutil
 import signal
 import subprocess
@@ -24,6 +23,7 @@ from agents.checks.check import Check, Result, is_in, stamps
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.settings import Settings, digest_of
+from agents.common.foreign_text import command_line
 from agents.common.linux.syscalls import memory_file
 from agents.common.secrecy import covered
 
@@ -52,7 +52,7 @@ class Test:
 
     @property
     def line(self) -> str:
-        return covered(self.shown or shlex.join(self.words))
+        return covered(self.shown or command_line(self.words))
 
     def failure(self) -> str | None:
         """Run the test. Return its output if it fails. Raise TimeoutExpired, because a hang proves nothing."""
@@ -123,7 +123,8 @@ def _tried(
     known = (each for each in _PLACE.finditer(_errors(said)) if each[1] in settings.files or each[1] in settings.named)
     where = next((f" at {each[0]}" for each in known), "")
     cause = f"its settings fail the test `{test.line}`{where}"
-    command = f"runuser -u {test.user} -- {test.line}" if test.user not in ("", "root", "0") else test.line
+    as_user = command_line(("runuser", "-u", test.user, "--"))
+    command = test.line if test.user in ("", "root", "0") else f"{as_user} {test.line}"
     remedy = "to see why, with the values of the unit's variables" if test.variables else "to see why"
     yield HostProblem(Unmet.TEST_FAILED, cause, remedy, command, item=test.item)
 

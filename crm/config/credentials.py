@@ -20,6 +20,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from agents.common.foreign_text import command_line
 from agents.common.linux import durable
 from crm.config.certificates import END, Authorities, Credentials, Role
 from messaging.errors import SetupError
@@ -69,7 +70,9 @@ def load(path: Path) -> Credentials:
     except OSError as error:
         raise CredentialsError(f"cannot read the certificate {path}: {error.strerror}") from None
     if mode & 0o077:
-        raise CredentialsError(f"{path} has mode {mode:04o}, others could use it; expected 0600: chmod 600 {path}")
+        raise CredentialsError(
+            f"{path} has mode {mode:04o}, others could use it; expected 0600: {command_line(('chmod', '600', path))}"
+        )
     try:
         return Credentials.parse(text)
     except ValueError as error:

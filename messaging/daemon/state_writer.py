@@ -9,6 +9,7 @@ from concurrent.futures import Future
 from functools import partial
 from pathlib import Path
 
+from agents.common.foreign_text import command_line
 from agents.common.linux import writability
 from agents.common.process.disk_thread import DiskThread, when_done
 from messaging.daemon.persist import LastQuorumFile, StateStore
@@ -92,7 +93,7 @@ class StateWriter:
         if is_read_only:  # the kernel does this after an error of the disk
             yield Risk(self.read_only_risk, "disk")
         elif room.f_bfree * room.f_frsize < LEAST_BYTES:
-            yield Risk(f"the disk of this node is full: df -h {folder}", "disk")
+            yield Risk(f"the disk of this node is full: {command_line(('df', '-h', folder))}", "disk")
 
     def _written(self, durable: Durable, write: Future[None]) -> None:
         if write is not self._writing:

@@ -18,6 +18,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from agents.common.foreign_text import command_line
 from agents.common.linux.durable import write_atomically
 from messaging.errors import SetupError
 
@@ -111,14 +112,15 @@ def load(path: Path) -> Keyring:
     except PermissionError:
         raise SetupError(
             f"cannot read the key file {path}: this user may not. Run the command as root; the file belongs to root: "
-            f"chown root: {path}"
+            f"{command_line(('chown', 'root:', path))}"
         ) from None
     except OSError as error:
         raise SetupError(f"cannot read the key file {path}: {error.strerror}") from None
     except UnicodeDecodeError:
         raise SetupError(f"{path} is not a key file: expected lines of 'ID HEX'") from None
     if mode & 0o077:
-        raise SetupError(f"{path} has mode {mode:04o}, others could read the keys; expected 0600: chmod 600 {path}")
+        repair = command_line(("chmod", "600", path))
+        raise SetupError(f"{path} has mode {mode:04o}, others could read the keys; expected 0600: {repair}")
     return parse(text, str(path))
 
 

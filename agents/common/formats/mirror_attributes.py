@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, NamedTuple
+
+from agents.common.foreign_text import command_line
 
 PORT: Final = 5470
 FOLLOWS_S: Final = 10
@@ -127,4 +128,4 @@ def move_of(store: str, roots: Iterable[str], units: Iterable[str]) -> str:
     """Return the command that moves a mirrored store onto a volume. Without a unit, the manual has the way."""
     root = next((each for each in roots if store.startswith(f"{each}/")), store.rpartition("/")[0])
     unit = next((each for each in units if each.endswith(".service")), "")
-    return shlex.join(("crm", "protect", unit, "--data", root)) if unit else STORE_GUIDE
+    return command_line(("crm", "protect", unit, "--data", root)) if unit else STORE_GUIDE

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-import shlex
 import shutil
 import tempfile
 from collections.abc import Iterator, Mapping
@@ -17,6 +16,7 @@ from agents.checks.check import Result, stamps
 from agents.checks.config_test import Test
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.settings import Settings
+from agents.common.foreign_text import command_line
 from agents.databases.mariadb.copying import size_of_copy
 from agents.databases.mariadb.data_folder import is_used
 from agents.databases.mariadb.options import INCLUDED_FOLDERS, PACKAGES, Options
@@ -100,7 +100,7 @@ def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]
     in_memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="vigil-test.", dir=in_memory) as folder:
         shutil.chown(folder, user)
-        shown = shlex.join((*words, "--datadir=/tmp")) + " >/dev/null"
+        shown = command_line((*words, "--datadir=/tmp")) + " >/dev/null"
         apart = (f"--datadir={folder}", f"--aria-log-dir-path={folder}", "--skip-log-bin", "--skip-log-error")
         yield found, Test([*words, *apart], user, shown=shown)
 

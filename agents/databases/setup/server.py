@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import command_line
 from agents.common.linux import syscalls
 from agents.keeper import set_aside
 from agents.runner.host import StepError, has_systemd, run
@@ -48,7 +49,9 @@ def started_at_boot(*units: str) -> Iterator[HostProblem]:
     states = (dict(line.partition("=")[::2] for line in block.splitlines()) for block in shown.split("\n\n"))
     for name in sorted({each["Id"] for each in states if each.get("UnitFileState") == "enabled"}):
         cause = f"systemd starts {name} at boot, without the cluster"
-        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {name}", item=name)
+        yield HostProblem(
+            Unmet.STARTS_ITSELF, cause, "disable it", command_line(("systemctl", "disable", name)), item=name
+        )
 
 
 def reach(node: str, port: str) -> None:

@@ -158,7 +158,7 @@ def _too_little_time(failure: Failure) -> str:
         command = f"crm configure set {failure.resource}.{failure.action}.timeout {advised.group(1)}s"
         return f"give it the time that its agent advises: {command}"
     if failure.standard == Standard.SYSTEMD:
-        return f"systemctl status {failure.type} shows what it is waiting for"
+        return f"{command_line(('systemctl', 'status', failure.type))} shows what it is waiting for"
     return f"crm resource trace {failure.resource} {failure.action} shows where it hangs"
 
 
@@ -377,7 +377,7 @@ def _wrong_parameters(failure: Failure) -> str:
 def _unit(failure: Failure) -> str:
     if failure.standard != Standard.SYSTEMD or failure.rc != OcfCode.UNKNOWN_ERROR:
         return ""
-    return f"journalctl -u {failure.type} says more"
+    return f"{command_line(('journalctl', '-u', failure.type))} says more"
 
 
 def _not_in_image(failure: Failure) -> str:

@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 
 from agents.checks.check import Check, Result, stamps
 from agents.checks.problem import HostProblem, Unmet, missing
+from agents.common.foreign_text import command_line
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import containers, machines, run_line
 from agents.services.guests.definition import Definition
@@ -42,7 +43,11 @@ def machine(check: Check) -> Result:
     ]
     if Definition(order.name).starts_at_boot:
         cause = f"libvirt starts {order.name} at boot, so it can run on two nodes"
-        obstacles.append(HostProblem(Unmet.STARTS_ITSELF, cause, "end that", f"virsh autostart --disable {order.name}"))
+        obstacles.append(
+            HostProblem(
+                Unmet.STARTS_ITSELF, cause, "end that", command_line(("virsh", "autostart", "--disable", order.name))
+            )
+        )
     if live and check.given["active"] and not found.obstacles:
         obstacles += (HostProblem(Unmet.NO_MIGRATION, text) for text in found.immobile)
         obstacles += (HostProblem(Unmet.NO_MIGRATION, text, about=peer) for peer, text in machines.closed_ways(order))
@@ -66,7 +71,7 @@ def domain(check: Check) -> Result:
         return Result([HostProblem(Unmet.PATH_UNUSABLE, f"{config} is not the XML of a machine: {error}", path=config)])
     watched = stamps(config, RUN / f"{name}.xml")
     if why := check.given["active"] and _PAUSES.get(Domain(name).phase()):
-        cause, resume = f"the guest does not run, because {why}", shlex.join(("virsh", "resume", name))
+        cause, resume = f"the guest does not run, because {why}", command_line(("virsh", "resume", name))
         remedy = "restart the resource, or repair the cause and resume the guest"
         return Result([HostProblem(Unmet.GUEST_PAUSED, cause, remedy, resume)], stamps=watched)
     return Result(stamps=watched)

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, ClassVar, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.errors import say_reason
@@ -75,7 +76,7 @@ class Container(Agent):
         if (state.get("Health") or state.get("Healthcheck") or {}).get("Status") == "unhealthy":
             raise AgentFailure("the container's health check fails")
         if state.get("Paused") and self.ocf_action == "monitor":
-            say_reason(f"somebody has paused it. To go on:  podman unpause {self.name}")
+            say_reason(f"somebody has paused it. To go on:  {command_line(('podman', 'unpause', self.name))}")
             return State.DEGRADED
         return State.RUNNING
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.checks.problem import Cause, HostProblem, Unmet
+from agents.common.foreign_text import command_line
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import forwarding, run_line, storage
 from agents.services.guests.facts import LOCAL, Copy, Fitness, Order
@@ -31,7 +32,7 @@ def find(order: Order) -> Copy:
         return Copy()
     parameters, problems = _parameters(found), []
     if unit := (found["Config"].get("Labels") or {}).get("PODMAN_SYSTEMD_UNIT"):
-        problems.append(f"a unit runs {name}; expected:  crm protect {unit}")
+        problems.append(f"a unit runs {name}; expected:  {command_line(('crm', 'protect', unit))}")
     elif not parameters or found.get("Pod"):
         problems.append(f"{name} is in a pod, or not from podman run; remove it, and describe it with --image")
     elif found["HostConfig"]["RestartPolicy"]["Name"] not in ("", "no"):

@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from agents.checks.problem import Cause, HostProblem, Unmet
+from agents.common.foreign_text import command_line
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import storage
 from agents.services.guests.definition import Definition, unpack
@@ -32,7 +33,9 @@ def find(order: Order) -> Copy:
     return Copy(
         running,
         {"name": name, "definition": local.read()},
-        [f"{name} has saved memory, which the cluster would discard; first:  virsh start {name}"] if saved else [],
+        [f"{name} has saved memory, which the cluster would discard; first:  {command_line(('virsh', 'start', name))}"]
+        if saved
+        else [],
         local.starts_at_boot,
         "" if processor is None else ElementTree.tostring(processor, encoding="unicode"),
     )
@@ -161,7 +164,10 @@ def _way_to(order: Order, own: str | None, peer: str) -> str:
     try:
         other = _capabilities(uri)
     except AgentFailure as failure:
-        return f"it does not reach libvirt on {peer}: {failure}. This must work for root:  virsh -c '{uri}' list"
+        return (
+            f"it does not reach libvirt on {peer}: {failure}. This must work for root:  "
+            f"{command_line(('virsh', '-c', uri, 'list'))}"
+        )
     same = other.findtext("host/uuid") == own
     where = "/etc/libvirt/libvirtd.conf, or in virtqemud.conf if virtqemud runs"
     return f"libvirt takes it and {peer} for one host; set host_uuid in {where}" if same else ""

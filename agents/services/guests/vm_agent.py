@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import ClassVar, Final
 
+from agents.common.foreign_text import command_line
 from agents.sdk import Agent, AgentFailure, State, parameter
 from agents.sdk.agent import cluster_tool, meta
 from agents.sdk.errors import say_reason
@@ -95,16 +96,22 @@ class VirtualMachine(Agent):
         if recurring and not self._follow():
             return State.DEGRADED
         if recurring and phase is Phase.SUSPENDED:
-            say_reason(f"somebody has paused it. To go on:  virsh resume {self.name}")
+            say_reason(f"somebody has paused it. To go on:  {command_line(('virsh', 'resume', self.name))}")
             return State.DEGRADED
         if phase is Phase.NO_DISK:  # A restart would lose its memory, and find the same full disk.
-            say_reason(f"an error of a disk has paused it. After the repair:  virsh resume {self.name}")
+            say_reason(
+                f"an error of a disk has paused it. After the repair:  {command_line(('virsh', 'resume', self.name))}"
+            )
             return State.DEGRADED
         if phase is Phase.TORN:  # libvirt can still complete the migration.
-            say_reason(f"its migration by post-copy has failed. See:  virsh domjobinfo {self.name}")
+            say_reason(
+                f"its migration by post-copy has failed. See:  {command_line(('virsh', 'domjobinfo', self.name))}"
+            )
             return State.DEGRADED
         if recurring and phase is Phase.STALLED:
-            say_reason(f"libvirt has paused it. For the reason:  virsh domstate --reason {self.name}")
+            say_reason(
+                f"libvirt has paused it. For the reason:  {command_line(('virsh', 'domstate', '--reason', self.name))}"
+            )
             return State.DEGRADED
         return State.RUNNING
 

@@ -15,7 +15,7 @@ from agents.checks.check import MADE_AT_START, Check, Result, is_in, stamps
 from agents.checks.node_comparison import ABSENT
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
-from agents.common.foreign_text import unescape_path
+from agents.common.foreign_text import command_line, unescape_path
 from agents.runner.host import has_systemd
 from agents.services.units import address as addresses
 from agents.services.units import inspection, sockets
@@ -126,10 +126,12 @@ def _contents(notes: Notes, places: Sequence[Place], round_s: int) -> dict[str, 
 def _arrangements(check: Check, found: Unit) -> Iterator[HostProblem]:
     if found.enabled and not check.given["cloned"]:
         cause = f"systemd starts {found.name} at boot, so it can run on two nodes"
-        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {found.name}")
+        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", command_line(("systemctl", "disable", found.name)))
     for name in () if check.given["cloned"] else found.restarting:
         cause = f"its container {name} has a restart policy, so it can start at boot and run on two nodes"
-        yield HostProblem(Unmet.STARTS_ITSELF, cause, "to switch that off", f"crm protect {found.name}", item=name)
+        yield HostProblem(
+            Unmet.STARTS_ITSELF, cause, "to switch that off", command_line(("crm", "protect", found.name)), item=name
+        )
     for name in () if check.given["cloned"] else found.maybe_own:
         cause = (
             f"the container {name} starts at boot, and the commands of {found.name} do not tell whether it is theirs"
@@ -138,12 +140,18 @@ def _arrangements(check: Check, found: Unit) -> Iterator[HostProblem]:
         yield HostProblem(Unmet.STARTS_ITSELF, cause, remedy, "crm help guide/other-managers", item=name)
     if found.overridden:
         cause = f"a drop-in of {found.name} outranks the cluster's, and sets {', '.join(found.overridden)}"
-        yield HostProblem(Unmet.OVERRIDDEN, cause, "give it an earlier name", f"systemctl cat {found.name}")
+        yield HostProblem(
+            Unmet.OVERRIDDEN, cause, "give it an earlier name", command_line(("systemctl", "cat", found.name))
+        )
     for action, needed_s, effect in (("start", found.start_s, "fails"), ("stop", found.stop_s, "gets the node fenced")):
         if 0 < (limit_s := check.given["timeouts_s"].get(action, 0)) < needed_s:
             cause = f"systemd gives {found.name} {needed_s} s to {action}, but a {action} of over {limit_s} s {effect}"
             yield HostProblem(
-                Unmet.TIMEOUT_SHORT, cause, "to raise the cluster's timeout", f"crm protect {found.name}", item=action
+                Unmet.TIMEOUT_SHORT,
+                cause,
+                "to raise the cluster's timeout",
+                command_line(("crm", "protect", found.name)),
+                item=action,
             )
 
 
@@ -158,7 +166,9 @@ def _with_replaced(result: Result, application: UnitSettings) -> Result:
     for path in replaced_programs.programs(pids, found.programs) or replaced_programs.scripts(
         files, pids, application.notes
     ):
-        old = replaced_programs.obstacle(path, "to restart only this unit", f"systemctl restart {found.name}")
+        old = replaced_programs.obstacle(
+            path, "to restart only this unit", command_line(("systemctl", "restart", found.name))
+        )
         return replace(
             result, obstacles=(*result.obstacles, old), stamps={**result.stamps, **stamps(f"/proc/{pids[0]}")}
         )
@@ -168,23 +178,37 @@ def _with_replaced(result: Result, application: UnitSettings) -> Result:
 def _of_parts(check: Check, found: Unit) -> Iterator[HostProblem]:
     for part in found.dead_parts:
         yield HostProblem(
-            Unmet.PART_DOWN, f"its part {part} does not run", "see", f"systemctl status {part}", item=part
+            Unmet.PART_DOWN,
+            f"its part {part} does not run",
+            "see",
+            command_line(("systemctl", "status", part)),
+            item=part,
         )
     if check.given["cloned"]:
         return
     for part in found.loose_parts if found.running else ():
         cause = f"{part} does not stop with {found.name}, so it can run on two nodes"
-        yield HostProblem(Unmet.PART_STAYS, cause, f"give it PartOf={found.name}", f"systemctl edit {part}", item=part)
+        yield HostProblem(
+            Unmet.PART_STAYS,
+            cause,
+            f"give it PartOf={found.name}",
+            command_line(("systemctl", "edit", part)),
+            item=part,
+        )
     for part in found.enabled_parts:
         cause = f"systemd starts its part {part} at boot, so it can run on two nodes"
-        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", f"systemctl disable {part}", item=part)
+        yield HostProblem(
+            Unmet.STARTS_ITSELF, cause, "disable it", command_line(("systemctl", "disable", part)), item=part
+        )
 
 
 def _taken_ports(check: Check, found: Unit) -> Iterator[HostProblem]:
     for host, port in () if found.running else check.given["listens"]:
         if any(each.port == port and (each.host == host or "" in (each.host, host)) for each in _listeners()):
             cause = f"another program has the port {port}, which {found.name} needs"
-            yield HostProblem(Unmet.PORT_TAKEN, cause, "to find it", f"ss -ltnp sport = {port}", item=str(port))
+            yield HostProblem(
+                Unmet.PORT_TAKEN, cause, "to find it", command_line(("ss", "-ltnp", "sport", "=", port)), item=str(port)
+            )
 
 
 def address(check: Check) -> Result:

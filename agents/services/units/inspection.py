@@ -18,6 +18,7 @@ from typing import Final
 
 from agents.checks.check import SCRIPTS
 from agents.checks.problem import HostProblem, Unmet, missing
+from agents.common.foreign_text import command_line
 from agents.common.process import programs
 from agents.runner.host import has_systemd
 from agents.runner.systemd import parts as unit_parts
@@ -120,8 +121,10 @@ def _not_loaded(name: str, state: str | None) -> HostProblem:
     if state == "not-found":
         return HostProblem(Unmet.SOFTWARE_MISSING, f"{name} is not installed")
     if state == "masked":
-        return HostProblem(Unmet.UNIT_UNUSABLE, f"{name} is masked", "see", f"systemctl unmask {name}", item="masked")
-    return HostProblem(Unmet.UNIT_UNUSABLE, f"{name} has an error", "see", f"systemctl status {name}")
+        return HostProblem(
+            Unmet.UNIT_UNUSABLE, f"{name} is masked", "see", command_line(("systemctl", "unmask", name)), item="masked"
+        )
+    return HostProblem(Unmet.UNIT_UNUSABLE, f"{name} has an error", "see", command_line(("systemctl", "status", name)))
 
 
 def obstacles(name: str, unit: Properties) -> Iterator[HostProblem]:
@@ -137,7 +140,7 @@ def obstacles(name: str, unit: Properties) -> Iterator[HostProblem]:
         yield HostProblem(Unmet.UNIT_UNUSABLE, cause, item="RefuseManualStart")
     if unit.get("SubState") == "auto-restart":
         cause = f"{name} has failed, and systemd is restarting it"
-        yield HostProblem(Unmet.NOT_NOW, cause, "repair or stop it", f"systemctl status {unit['Id']}")
+        yield HostProblem(Unmet.NOT_NOW, cause, "repair or stop it", command_line(("systemctl", "status", unit["Id"])))
     yield from _missing(name, unit)
 
 
@@ -181,7 +184,7 @@ def _missing_paths(name: str, unit: Properties) -> Iterator[HostProblem]:
     yield from (missing(name, "file", path) for path in _needed_files(unit) if not Path(path).exists())
     for path in (each for each, is_sure in _scripts(unit) if is_sure and _is_closed_to(unit, each)):
         cause = f"{name} needs the file {path}, which its user {unit['User']} cannot read"
-        yield HostProblem(Unmet.PATH_UNUSABLE, cause, "to see the rights", f"namei -l {path}", path)
+        yield HostProblem(Unmet.PATH_UNUSABLE, cause, "to see the rights", command_line(("namei", "-l", path)), path)
 
 
 def _is_closed_to(unit: Properties, path: str) -> bool:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common import secrecy
+from agents.common.foreign_text import command_line
 
 _USER: Final = re.compile(r'\(\("([^"]+)",pid=(\d+)')
 _SERVICE: Final = re.compile(r"/([^/\n]+\.service)(?:/[^\n]*)?$", re.MULTILINE)
@@ -43,7 +44,7 @@ def user_of(port: str) -> PortUser | None:
         words = ""
     unit = _unit(int(found[2]))
     # Systemd would start a service again after a kill.
-    stop = f"systemctl disable --now {unit}" if unit else f"kill {found[2]}"
+    stop = command_line(("systemctl", "disable", "--now", unit)) if unit else f"kill {found[2]}"
     return PortUser(f"{secrecy.covered(words) or found[1]} (pid {found[2]}{f', of {unit}' if unit else ''})", stop)
 
 

@@ -6,7 +6,6 @@ resource. Facts that must be equal are compared here, among the results that cou
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from agents.checks import node_comparison
 from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
 from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_apart
+from agents.common.foreign_text import command_line
 from agents.common.known_agents import VOLUME
 from crm.cib import claims
 from crm.cib.settings import Reader
@@ -164,7 +164,7 @@ class Results:
         cib = self._state.cib
         own = (service_parts.tops(cib)[name] for name in service_parts.outside(cib, [service]))
         has_volume = any(each.tag == "primitive" and claims.uses(Reader(cib), each, VOLUME) for each in own)
-        return shlex.join(
+        return command_line(
             ("crm", "protect", service, *(["--as-proposed"] if has_volume else ["--folder", path, *source]))
         )
 
@@ -260,7 +260,7 @@ def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
     for path, (lacking, is_new) in found.items():
         cause = f"{path} differs between the nodes" + (f": it is missing on {' and '.join(lacking)}" if lacking else "")
         code = Unmet.NODES_DIFFER if is_new or path in scripts else Unmet.FILES_DIFFER
-        yield HostProblem(code, cause, "to compare", f"crm cluster diff {shlex.quote(path)}", path)
+        yield HostProblem(code, cause, "to compare", command_line(("crm", "cluster", "diff", path)), path)
 
 
 def _checked(node: str, row: Mapping[str, Any]) -> Checked:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from agents.checks.problem import Cause
+from agents.common.foreign_text import command_line
 
 if TYPE_CHECKING:
     from crm.config import Config
@@ -39,14 +40,20 @@ def problems(config: Config, user: int, secrets: Path = SECRETS) -> Iterator[str
         if found.st_uid != user:
             owner, right = _name(found.st_uid), _name(user)
             yield Cause(
-                f"{path} belongs to {owner}, who can read and change it; expected {right}: chown -R {right}: {path}",
+                f"{path} belongs to {owner}, who can read and change it; expected {right}: "
+                + command_line(("chown", "-R", f"{right}:", path)),
                 f"{path}:owner",
             )
         if found.st_mode & _OTHERS_WRITE:
-            yield Cause(f"every user of this machine can change {path}: chmod o-rwx {path}", f"{path}:write")
+            yield Cause(
+                f"every user of this machine can change {path}: {command_line(('chmod', 'o-rwx', path))}",
+                f"{path}:write",
+            )
         elif path in private and found.st_mode & _OTHERS_READ and not _has_only_private_files(path):
             yield Cause(
-                f"every user of this machine can read the passwords in {path}: chmod o-rwx {path}", f"{path}:read"
+                f"every user of this machine can read the passwords in {path}: "
+                + command_line(("chmod", "o-rwx", path)),
+                f"{path}:read",
             )
 
 

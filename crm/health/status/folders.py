@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
+from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
 from agents.common.formats.mirror_attributes import Condition, Loss
 from crm.admin.commands.findings import Accept
@@ -144,7 +145,7 @@ def _deciding(data: Copies, node: str) -> Remedy:
 
 
 def _choose(data: Copies, node: str) -> str:
-    return f"crm protect {_service(data)} --source {node}"
+    return command_line(("crm", "protect", _service(data), "--source", node))
 
 
 def _service(data: Copies) -> str:

@@ -11,6 +11,8 @@ import subprocess
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, TypedDict
 
+from agents.common.foreign_text import command_line
+
 LOOK_S: Final = 2.0
 
 
@@ -60,10 +62,10 @@ def _of_address(interfaces: Sequence[Mapping[str, Any]], address: str, *, failin
     name, flags = str(owner.get("ifname")), owner.get("flags") or ()
     if "UP" not in flags:
         text = f"the network interface {name}, which has the address {address}, is switched off"
-        return Trouble(text=text, command=f"ip link set {name} up")
+        return Trouble(text=text, command=command_line(("ip", "link", "set", name, "up")))
     if "LOWER_UP" not in flags:
         text = f"the network interface {name} has no connection: check its cable and the switch"
-        return Trouble(text=text, command=f"ip link show {name}")
+        return Trouble(text=text, command=command_line(("ip", "link", "show", name)))
     return None
 
 

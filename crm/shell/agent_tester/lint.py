@@ -18,6 +18,7 @@ from typing import Final
 from lxml import etree
 
 from agents.common.durations import milliseconds
+from agents.common.foreign_text import command_line
 from agents.runner.metadata import AgentMetadata
 from crm.shell.agent_tester.report import Finding, Verdict
 
@@ -80,7 +81,9 @@ def uses(text: str, pattern: re.Pattern[str]) -> bool:
 
 def _file(path: Path, data: bytes) -> Iterator[Finding]:
     if not os.access(path, os.X_OK):
-        yield _broken("executable", "it can be executed", f"{path} has no right x", f"chmod 755 {path}")
+        yield _broken(
+            "executable", "it can be executed", f"{path} has no right x", command_line(("chmod", "755", path))
+        )
     if data.startswith(b"\xef\xbb\xbf"):
         yield _broken("bom", "it begins with #!", "a byte order mark before it", "save it as UTF-8 without BOM")
     elif b"\r\n" in data[:4096]:

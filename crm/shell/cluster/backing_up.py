@@ -9,7 +9,6 @@ start, so that no resource starts without its secrets.
 from __future__ import annotations
 
 import getpass
-import shlex
 import sys
 import time
 from pathlib import Path
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from agents.common.foreign_text import command_line
 from crm.cib import ownership, xml
 from crm.shell import textfile
 from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, check_replaceable, run_afterwards, warn_of_addresses
@@ -61,7 +61,9 @@ def backup(
         f"{file}: cluster {document['cluster']}, {len(data)} bytes, encrypted. "
         f"Keep it and its password in different places"
     )
-    shell.say(f"to create the cluster from it, on each new node:  {program()} cluster restore {shlex.quote(file.name)}")
+    shell.say(
+        f"to create the cluster from it, on each new node:  {program()} cluster restore {command_line([file.name])}"
+    )
 
 
 def _collect(shell: Shell, config: str) -> dict[str, Any]:

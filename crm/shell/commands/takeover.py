@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import Annotated, Final
 
 import typer
 
+from agents.common.foreign_text import command_line
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
@@ -32,7 +32,7 @@ def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
     """Add the command that continues a step to its error message, if it fails or is interrupted."""
     from agents.runner.host import StepError
 
-    command = shlex.join(["crm", "takeover", step, *map(str, options)])
+    command = command_line(["crm", "takeover", step, *map(str, options)])
     try:
         yield
     except KeyboardInterrupt:
@@ -151,7 +151,7 @@ def attach(context: typer.Context, folder: Folder = FOLDER) -> None:
                 "nothing was touched, the cluster is still in maintenance mode",
                 (
                     *differences,
-                    f"to accept this:  {shlex.join(['crm', '--force', 'takeover', 'attach', *options])}",
+                    f"to accept this:  {command_line(['crm', '--force', 'takeover', 'attach', *options])}",
                     "to go back, on every node:  crm takeover back",
                 ),
             )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import socket
 import subprocess
 import time
@@ -14,6 +13,7 @@ from typing import Final
 
 from lxml import etree
 
+from agents.common.foreign_text import command_line
 from crm.cib import xml
 from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
@@ -69,7 +69,7 @@ def set_watchdog_timeout(value: str) -> None:
 
 def watchdog_timeout_command(value: str) -> str:
     """Return the command that `set_watchdog_timeout` runs, for the operator."""
-    return f"{FOLDER}/{shlex.join(_watchdog_timeout(value))}"
+    return f"{FOLDER}/{command_line(_watchdog_timeout(value))}"
 
 
 def _watchdog_timeout(value: str) -> tuple[str, ...]:
@@ -139,4 +139,4 @@ def hand_over(known: RuntimeState, more: Iterable[tuple[str, ...]] = ()) -> list
             if time.monotonic() > deadline:
                 break
             time.sleep(POLL_S)
-    return [f"{FOLDER}/{shlex.join(words)}" for words in commands]
+    return [f"{FOLDER}/{command_line(words)}" for words in commands]

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from agents.common import secrecy
+from agents.common.foreign_text import command_line
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.costs import Cost, Kind, sentences
 from crm.admin.commands.nodes import Fence
@@ -78,7 +78,7 @@ def _line(request: Request, *, test: bool) -> str:
         *(("--option", f"{name}={secrecy.shown(name, value)}") for name, value in request.options.items()),
     )
     words = (*map("=".join, request.places.items()), *(word for each in options if each[1] for word in each))
-    return shlex.join(("crm", "fencing", "setup", request.way.name, *words, "--test" if test else "--no-test"))
+    return command_line(("crm", "fencing", "setup", request.way.name, *words, "--test" if test else "--no-test"))
 
 
 def _prove(plan: Plan, run: Run, *, test: bool) -> Report:

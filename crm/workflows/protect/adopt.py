@@ -14,11 +14,11 @@ run than before.
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from agents.common.net.health_check import url_of
 from agents.common.secrecy import covered
 from agents.runner.systemd.units import unit_name
@@ -171,7 +171,7 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
     """
     cib, state = configuration.base, state_in(configuration.base)
     if existing := _only_ties(cib, wish):
-        work = Work(existing.name, shlex.join(("crm", "protect", existing.name)))
+        work = Work(existing.name, command_line(("crm", "protect", existing.name)))
         if wish.folders.words:
             work = folders.plan(target, configuration, existing, wish.folders)
         return config_test.added_to(needs.added_to(work, configuration, wish.needs), configuration, wish.test)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from crm.admin.verbs.lifecycle import resource_in
 from crm.cib import nvpairs
 from crm.cib.nvpairs import META
@@ -36,5 +36,5 @@ def added_to(work: Work, configuration: Configuration, test: str | None) -> Work
         write(cib)
 
     write(configuration.root)
-    option = shlex.join(("--test", test))
+    option = command_line(("--test", test))
     return replace(work, edit=edit, line=work.line if option in work.line else f"{work.line} {option}")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from agents.checks.port_probe import how_to_open
 from agents.checks.service_probe import public_checks
+from agents.common.foreign_text import command_line
 from agents.common.net.health_check import port_of, url_of
 from agents.common.secrecy import covered
 from crm.admin.verbs import unmanaged
@@ -121,7 +122,7 @@ def unwatched(units: Sequence[Unit], again: str, *, checked: bool) -> Iterator[s
     own = {each.name for each in units}
     for unit in units:
         for part in unit.dead_parts:
-            yield f"{part}, a part of {unit.name}, does not run:  systemctl status {part}"
+            yield f"{part}, a part of {unit.name}, does not run:  {command_line(('systemctl', 'status', part))}"
         for part in (each for each in unit.loose_parts if each not in own):
             yield f"{part} does not stop with {unit.name}, so it can run on two nodes. Give it PartOf={unit.name}."
     if checked:
@@ -138,7 +139,8 @@ def _remaining(
     state: ClusterState, design: Design, service: Service, found: Survey, hosts: Survey, home: str
 ) -> Iterator[str]:
     units = list(design.units)
-    again = f"crm protect {next((each for each in reversed(units) if each.endswith('.service')), units[-1])}"
+    last = next((each for each in reversed(units) if each.endswith(".service")), units[-1])
+    again = command_line(("crm", "protect", last))
     if found.absent:
         yield f"{', '.join(found.absent)} is offline and was not checked. When it is back:  {again}"
     for unit in units:

@@ -7,12 +7,12 @@ A command that names a need describes it completely, and leaves the other needs 
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
 from crm.admin.editing import elements
 from crm.admin.editing.configuration import Configuration, Mode
@@ -226,7 +226,7 @@ def added_to(work: Work, configuration: Configuration, wish: NeedsRequest) -> Wo
 
     return replace(
         work,
-        line=f"{work.line} {shlex.join(wish.words)}",
+        line=f"{work.line} {command_line(wish.words)}",
         steps=(*work.steps, *steps),
         questions=(*work.questions, *loosened(configuration, name, wish), *disturbance(configuration, wish)),
         edit=edit,

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from agents.checks import node_comparison
 from agents.checks.problem import HostProblem, Unmet, missing, on
+from agents.common.foreign_text import command_line
 from crm.admin.verbs.fence import fence_reach
 
 if TYPE_CHECKING:
@@ -51,7 +51,8 @@ def of_new_address(found: Survey, ip: str, home: str) -> Iterator[str]:
             held = found.machines[node].address
             yield (
                 f"{node}: it has the address {ip}, but the service belongs on {home}; "
-                f"if nothing needs it there:  ip address del {ip}/{held.prefix} dev {held.nic}"
+                f"if nothing needs it there:  "
+                f"{command_line(('ip', 'address', 'del', f'{ip}/{held.prefix}', 'dev', held.nic))}"
             )
     witnesses = found.only(found.with_address) if found.with_address else found
     owners = {each.address.owner for each in witnesses.machines.values()} - {""}
@@ -82,12 +83,15 @@ def differences(found: Survey, units: Sequence[str]) -> Iterator[str]:
         installed = {node: each for node, each in found.of(unit).items() if each.definition}
         nodes = " and ".join(installed)
         if len({each.definition for each in installed.values()}) > 1:
-            yield f"{unit} differs between {nodes}. Compare on each node:  systemctl cat {unit}"
+            yield f"{unit} differs between {nodes}. Compare on each node:  {command_line(('systemctl', 'cat', unit))}"
         for path, _ in node_comparison.differences({node: each.files for node, each in installed.items()}):
             yield difference(path, installed)
         for path in sorted({path for each in installed.values() for path in each.guessed}):
-            yield f"{unit} seems to run {path}, which is missing. Check its command:  systemctl cat {unit}"
+            yield (
+                f"{unit} seems to run {path}, which is missing. Check its command:  "
+                f"{command_line(('systemctl', 'cat', unit))}"
+            )
 
 
 def difference(path: str, nodes: Iterable[str]) -> str:
-    return f"{path} differs between {' and '.join(nodes)}:  crm cluster diff {shlex.quote(path)}"
+    return f"{path} differs between {' and '.join(nodes)}:  {command_line(('crm', 'cluster', 'diff', path))}"

@@ -11,7 +11,6 @@ nodes can have a volume. If they cannot, the mirror is proposed, with the reason
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
@@ -21,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 from agents.checks import node_comparison
 from agents.checks.check import Topic
 from agents.common import known_agents
+from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
 from agents.common.ipc.errors import ApiError
 from agents.common.known_agents import Kind
@@ -77,7 +77,7 @@ class Proposal:
 
     @property
     def line(self) -> str:
-        return covered(f"{self.wish.line} {shlex.join(self.data.words)}".rstrip())
+        return covered(f"{self.wish.line} {command_line(self.data.words)}".rstrip())
 
 
 def plan(
@@ -232,7 +232,10 @@ def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[st
     facts += _refused(here, proposed)
     left = [*_by_hand(here), *_differences(found, proposed.folders.added)]
     if ports and not has_address:
-        left.append(f"Its clients need an address that moves with it:  crm protect {wish.units[0]} --ip ADDRESS")
+        left.append(
+            f"Its clients need an address that moves with it:  "
+            f"{command_line(('crm', 'protect', wish.units[0], '--ip', 'ADDRESS'))}"
+        )
     gaps = (*(each.path for each in places), *companions)
     return Proposal(proposed, tuple(facts), tuple(left), gaps, bool(stores), tuple(places))
 
@@ -299,7 +302,7 @@ def _by_hand(here: Mapping[str, Belongings]) -> Iterator[str]:
     for file, unit in sorted(jobs.items()):
         yield (
             f"cron runs the job in {file} wherever that file is, also on a spare. Give it to each node, "
-            f"and begin its command with:  systemctl -q is-active {unit} &&"
+            f"and begin its command with:  {command_line(('systemctl', '-q', 'is-active', unit))} &&"
         )
 
 

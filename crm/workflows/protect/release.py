@@ -12,11 +12,11 @@ After an interruption, `crm unprotect` goes on, and `crm protect` goes back.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
 from agents.services.units.facts import Order
 from crm.admin.editing import elements
@@ -120,14 +120,17 @@ class Return:
                 boot = "starts" if found.of(unit)[node].enabled else "does not start"
                 yield f"{unit} runs on {node} under systemd, and {boot} there at boot."
             if not found.running(unit):
-                yield f"{unit} is stopped and disabled. To start it, on one node:  systemctl enable --now {unit}"
+                yield (
+                    f"{unit} is stopped and disabled. To start it, on one node:  "
+                    f"{command_line(('systemctl', 'enable', '--now', unit))}"
+                )
 
     def _remaining(self, found: Survey) -> Iterator[str]:
         for node in found.with_address:
             held = found.machines[node].address
             yield (
                 f"{node} keeps {', '.join(self.ips)} until its next boot. Make that permanent, or remove it "
-                f"there:  ip address del {self.ips[0]}/{held.prefix} dev {held.nic}"
+                f"there:  {command_line(('ip', 'address', 'del', f'{self.ips[0]}/{held.prefix}', 'dev', held.nic))}"
             )
 
 
@@ -152,7 +155,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         raise WizardError(f"{name} cannot go back to systemd yet; nothing was changed", problems)
 
     back = Return(
-        shlex.join(("crm", "unprotect", name)),
+        command_line(("crm", "unprotect", name)),
         units,
         () if staying else tuple(service.addresses),
         leaving,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import ipaddress
 import re
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
+from agents.common.foreign_text import command_line
 from agents.common.formats.step_values import UNIT_NAME
 from agents.common.net.health_check import url_of
 from agents.runner.systemd.units import unit_name
@@ -103,7 +103,7 @@ class ProtectRequest:
         options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
         words = [word for option, values in options.items() for value in values if value for word in (option, value)]
         words += [*self.folders.words, *self.needs.words, *(() if self.test is None else ("--test", self.test))]
-        return shlex.join(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
+        return command_line(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
 
 
 def _mistake(unit: str) -> str:

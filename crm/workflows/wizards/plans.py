@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from agents.common import secrecy
+from agents.common.foreign_text import command_line
 from agents.common.formats import routing_attributes as routing
 from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from agents.databases.setup.job import Found, Room
@@ -143,12 +144,18 @@ def of_statements(cib: _Element, recipe: Recipe, values: Mapping[str, str], mode
     before, after = _addresses(cib), _addresses(configuration.root)
     for name, ip in before.items():
         if any(after[new] == ip for new in after.keys() - before):
-            raise WizardError(f"{name} already uses {ip}. To put a unit behind it:  crm protect UNIT --ip {ip}")
+            raise WizardError(
+                f"{name} already uses {ip}. To put a unit behind it:  "
+                f"{command_line(('crm', 'protect', 'UNIT', '--ip', ip))}"
+            )
     known = set(lone_addresses(cib))
     lone = (each for each in lone_addresses(configuration.root) if each not in known)
     warnings = [f"{each.element}: {each.message}. To keep them together:  {each.better}" for each in lone]
     if is_address and not service and not warnings:
-        warnings = [f"this address belongs to no service. To give it one:  crm protect UNIT --ip {values['ip']}"]
+        warnings = [
+            f"this address belongs to no service. To give it one:  "
+            f"{command_line(('crm', 'protect', 'UNIT', '--ip', values['ip']))}"
+        ]
     if successor := recipe.successor(values):
         warnings.append(f"this wizard does not check the nodes. A newer command does:  {successor}")
     return replace(_writing(recipe, values, text, mode), warnings=tuple(warnings))

@@ -13,6 +13,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
 from agents.common.formats.replication_record import RESTORE, TAKE_OVER, ReplicationRecord
 from agents.common.ipc.errors import ApiError
@@ -225,7 +226,7 @@ def plan(target: Target, configuration: Configuration, service: Service, wish: F
     hosts = allowed(state.cib, name, (node.name for node in state.nodes if not node.is_remote))
     home = next((place.node for place in places(find(state, name))), "")
     made = arrange(target, state, Subject(name, list(service.units), hosts, home, [name]), wish)
-    line = shlex.join(("crm", "protect", name, *wish.words))
+    line = command_line(("crm", "protect", name, *wish.words))
     if made is None:
         return Work(name, line, proof=lambda _: Report((f"{name} has no folders.",)))
     made.assume(configuration, state.now)

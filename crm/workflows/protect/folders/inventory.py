@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.formats.step_values import known
 from agents.storage.mirror.inventory import Content, Stock
 from agents.storage.mirror.scope import Scope
@@ -46,7 +47,9 @@ def conflicts(stocks: Mapping[str, Stock], source: str, roots: Sequence[str]) ->
                     alone = [] if lacks.rest else [name for name in has.listed if name not in lacks.listed]
                     lines += _named(f"on {one}, but not on {source if one == node else node}", alone)
                 if mine.rest or theirs.rest:
-                    lines.append(f"{node} may differ in more files; see:  crm cluster diff {root}")
+                    lines.append(
+                        f"{node} may differ in more files; see:  {command_line(('crm', 'cluster', 'diff', root))}"
+                    )
         if lines:
             yield from (f"{root} on {node}: {summary(each)}" for node, each in contents.items())
             yield from lines

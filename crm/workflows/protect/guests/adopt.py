@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from agents.checks.service_probe import public_checks
+from agents.common.foreign_text import command_line
 from agents.common.secrecy import covered
 from agents.services.guests import run_line
 from agents.services.guests.facts import CONTAINER, MACHINE, Copy, Order
@@ -291,6 +292,6 @@ def _from_outside(target: Target, state: ClusterState, guest: Guest, home: str) 
         return "; ".join(f"{covered(check)}: {why}" for check, why in nodes.ask(target, other, checks).items())
 
     if failed := catching_up.wait(silence, final_check.OPEN_PORT_S):
-        hint = f"It may still be starting. See on {home}:  podman logs {guest.parameters['name']}"
+        hint = f"It may still be starting. See on {home}:  {command_line(('podman', 'logs', guest.parameters['name']))}"
         return Report((), (f"{other} gets no answer from {failed}.", hint))
     return Report((f"{other} gets an answer from {', '.join(map(covered, checks))}.",))

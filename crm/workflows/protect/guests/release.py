@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from agents.services.guests.facts import MACHINE, Order
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.resources import state_in, state_of
@@ -75,7 +75,14 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         f"The cluster will no longer know that {each.second} needs {each.first}." for each in ties
     )
     back = GuestReturn(
-        shlex.join(("crm", "unprotect", name)), (), tuple(service.addresses), leaving, {}, checks, guest, mirror=mirror
+        command_line(("crm", "unprotect", name)),
+        (),
+        tuple(service.addresses),
+        leaving,
+        {},
+        checks,
+        guest,
+        mirror=mirror,
     )
     back.assume(configuration)
     step = f"{'libvirt' if guest.agent == MACHINE else 'podman'} takes {name} back, without a stop."
