@@ -82,6 +82,8 @@ class Result:
     """The node's own address in the network of the service's address."""
     open_on: Mapping[str, Sequence[int]] = field(default_factory=dict)
     """The ports of the service that no firewall closes, by the node at which this one has tried them."""
+    chosen: Sequence[str] = ()
+    """The places of `written` that the application has chosen itself. On another node, they may belong to others."""
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Result:
@@ -95,8 +97,8 @@ class Result:
         files, settings, contents = (
             {form(path): value for path, value in each.items()} for each in (self.files, self.settings, self.contents)
         )
-        written = tuple(map(form, self.written))
-        return replace(self, files=files, settings=settings, contents=contents, written=written)
+        written, chosen = tuple(map(form, self.written)), tuple(map(form, self.chosen))
+        return replace(self, files=files, settings=settings, contents=contents, written=written, chosen=chosen)
 
 
 def lacks_network(result: Result) -> bool:

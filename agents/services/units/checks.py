@@ -79,10 +79,15 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
         )
         for path in state.with_host_name()
     )
+    written = _written(notes, places, [*followed, *provided, *state.refused], is_running=found.running)
+    # The application can remove its link after Vigil has noted the place.
+    chosen = sorted({*notes.get("chosen", ()), *(each.path for each in places if each.chosen_by)} & {*written})
+    notes.put("chosen", chosen)
     return replace(
         result,
         obstacles=(*result.obstacles, *named, *_without_right(state, followed)),
-        written=_written(notes, places, [*followed, *provided, *state.refused], is_running=found.running),
+        written=written,
+        chosen=chosen,
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
 

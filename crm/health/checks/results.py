@@ -153,8 +153,9 @@ class Results:
             ):
                 continue
             name, nodes = writers[0].subject, [each.node for each in writers]
-            # After a move, only a person knows whose files count.
-            source = ("--source", nodes[0]) if len(nodes) == 1 and self._runs(name, nodes[0]) else ()
+            # After a move, only a person knows whose files count. An application must not decide that, either.
+            is_clear = len(nodes) == 1 and self._runs(name, nodes[0]) and path not in results[writers[0]].chosen
+            source = ("--source", nodes[0]) if is_clear else ()
             command = self._following(self._instances[name][0].outermost.id, path, source)
             cause = f"it has state in {path} on {' and '.join(nodes)}, which does not follow it to another node"
             yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, "to let it follow", command, path)

@@ -230,3 +230,10 @@ def test_the_work_for_many_open_files_does_not_grow_with_their_number(tmp_path, 
         assert list(look().places) == ["a"]
     assert not embedded_databases.presumed(names)
     assert len([each for each in judged if "/part-" in each]) <= 1 and len(sampled) == 5 and names[-1] in sampled
+
+
+def test_the_command_for_a_place_that_the_application_has_chosen_overrules_no_other_node():
+    own = Result(settings_since_s=NOW, written=["/srv/a"], chosen=["/srv/a"])
+    found = read(cib := cluster(), overview(cib, n1=own, n2=result()), NOW).verdict.problems
+    (remedy,) = (each.remedy for each in found if each.code == "state-left-behind")
+    assert "crm protect shop --folder /srv/a\n" in remedy
