@@ -42,7 +42,7 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
     followed = list(map(unescape_path, followed))
     application = UnitSettings(unit, family, Notes(), lambda path: is_in(path, followed))
     state, unit = State(application, followed), inspection.with_udp(unit)
-    places = [_described(each, application, state) for each in state.places()]
+    places = _described(state.places(), application, state)
     places += _written_settings(application, state)
     own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
     own += [each for each in (application.folder,) if each.count("/") > 1]
@@ -52,7 +52,6 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         if state.open_in(each) or any(is_within(path, each) for path in application.settings.named)
     ]
     signs = _Signs(application, own)
-    refused = [each for each in state.refused.values() if each.firm and not is_in(each.path, followed)]
     return Belongings(
         list(map(_escaped, places)),
         {escape_path(path): mark for path, mark in application.settings.marks(Notes(), 0)[0].items()},
@@ -70,9 +69,14 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         ),
         installed=True,
         running=unit.running,
-        refused=list(map(_escaped, refused[:MAX_PLACES])),
+        refused=_refused(state, followed),
         writers={escape_path(path): users for path, users in state.writers().items()},
     )
+
+
+def _refused(state: State, followed: Sequence[str]) -> list[Place]:
+    linked = (each for each in state.refused.values() if each.firm and not is_in(each.path, followed))
+    return list(map(_escaped, linked))[:MAX_PLACES]
 
 
 def _escaped(place: Place) -> Place:
@@ -80,11 +84,15 @@ def _escaped(place: Place) -> Place:
     return replace(place, path=escape_path(place.path), why=printable(place.why), stores=stores)
 
 
-def _described(place: Place, application: UnitSettings, state: State) -> Place:
-    found = embedded_databases.presumed(state.open_in(place.path)) or [place.path] * (
-        application.row.has_store and place.firm
-    )
-    return replace(place, stores=found, is_file=os.path.isfile(place.path))
+def _described(places: Sequence[Place], application: UnitSettings, state: State) -> list[Place]:
+    # Each look for stores reads the open files of all processes, and waits. So one serves all places.
+    stores = embedded_databases.presumed(name for each in places for name in state.open_in(each.path))
+
+    def stores_in(place: Place) -> list[str]:
+        found = [each for each in stores if is_within(each, place.path)]
+        return found or [place.path] * (application.row.has_store and place.firm)
+
+    return [replace(each, stores=stores_in(each), is_file=os.path.isfile(each.path)) for each in places]
 
 
 def _written_settings(application: UnitSettings, state: State) -> Iterator[Place]:

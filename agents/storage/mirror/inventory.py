@@ -88,9 +88,6 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
     problems += [_not_copied(each, f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
     points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
-    hidden = {root: _HIDDEN.sub(r"\g<0>private/", root) for root in scope.roots}
-    linked = ((root, real) for root, real in hidden.items() if real != root and os.path.realpath(root) == real)
-    private = {escape_path(root): escape_path(real) for root, real in linked}
     texts = list(map(str, problems))
     return Stock(
         contents,
@@ -98,9 +95,15 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
         sorted(map(escape_path, sqlite)),
         sorted(seen),
         points,
-        private,
+        _private(scope),
         list(map(escape_path, embedded_databases.presumed(written))),
     )
+
+
+def _private(scope: Scope) -> dict[str, str]:
+    hidden = {root: _HIDDEN.sub(r"\g<0>private/", root) for root in scope.roots}
+    linked = ((root, real) for root, real in hidden.items() if real != root and os.path.realpath(root) == real)
+    return {escape_path(root): escape_path(real) for root, real in linked}
 
 
 def lasting(scope: Scope) -> list[HostProblem]:
