@@ -109,7 +109,8 @@ def test_a_reverted_primary_does_not_overwrite_the_spare_after_a_power_cut_of_bo
 
 def test_the_last_copy_serves_after_one_command(pair) -> None:
     rig, client, home, spare = pair
-    with client.paused():  # Otherwise the dead node may have a commit that no client has seen, and a person must choose.
+    # Under load, the dead node may have a commit that no client has seen. A person must then choose.
+    with client.paused():
         rig.run(home, "sync -f /srv/data")
         for node in (home, spare):
             rig.off(node)
