@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import command_line, unescape_path, written_path
 from agents.common.linux import mount_table, writability
 
 LOW_SHARE: Final = 0.1
@@ -57,7 +58,7 @@ def judge(point: str, disk: os.statvfs_result, *, warned: bool = False, refuses:
     remedy = (
         ("make room, or enlarge it", f"crm data grow {volume} SIZE")
         if volume
-        else ("make room", f"df {option} {point}")
+        else ("make room", command_line(("df", option, point)))
     )
     return HostProblem(Unmet.DISK_FULL if full else Unmet.DISK_LOW, cause, *remedy, point)
 
@@ -68,7 +69,8 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
     The disks of `used` may be read-only on purpose. `warned`: the mount points that had an obstacle last time.
     """
     found: dict[str, HostProblem | None] = {}
-    for path, is_written in (dict.fromkeys(used, False) | dict.fromkeys(written, True)).items():
+    for given, is_written in (dict.fromkeys(used, False) | dict.fromkeys(written, True)).items():
+        path = unescape_path(given)
         try:
             place, disk = Path(os.path.realpath(path)), os.statvfs(path)
             _ask_file_system(path)
@@ -80,7 +82,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
             continue
         point = str(next(filter(os.path.ismount, (place, *place.parents)), "/"))
         if is_written or not disk.f_flag & os.ST_RDONLY or _was_writable(point):
-            found[point] = judge(point, disk, warned=point in warned, refuses=refuses)
+            found[point] = judge(point, disk, warned=written_path(point) in warned, refuses=refuses)
     return list(filter(None, found.values()))
 
 

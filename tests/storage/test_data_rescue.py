@@ -116,7 +116,7 @@ def test_the_last_copy_serves_after_one_command(pair) -> None:
             rig.off(node)
     boot_alone(rig, spare)
     assert "crm cluster serve-alone" in "\n".join(rig.attempt(spare, "crm why rows").stdout.splitlines()[:3])
-    said = " ".join(rig.run(spare, "crm --force cluster serve-alone").split())
+    said = " ".join(rig.run(spare, "crm --force cluster serve-alone 2>&1").split())
     assert f"may lose all that {home} wrote" in said, said
     assert client.server() == spare
     bring_back(rig, home)

@@ -18,25 +18,21 @@ PROGRAMS = (
     "(podman|docker) (logs|rm|start|stop|unpause)",
 )
 COMMAND = re.compile(rf"(^|:  ?|\(|`)({'|'.join(PROGRAMS)})( [\w=:-]+){{0,3}} ['\"]?\0")
-WITH_VALUES = {
-    *("agents/checks/disk_space.py", "agents/storage/drbd/facts.py", "agents/storage/drbd/host.py"),
-    *("crm/forecast/review/self_starting.py", "crm/health/status/copies.py", "crm/policy/replicas/lifetime.py"),
-    *("crm/workflows/protect/data/adopt.py", "crm/workflows/protect/data/release.py"),
-}
-"""These files still put values into commands. The list may only get shorter."""
 OWN_QUOTES = (
     "agents/common/foreign_text.py",
     # These write parameters, files and scripts for programs.
     *("agents/common/formats/postgresql_settings.py", "agents/databases/postgresql/archive.py"),
     *("agents/databases/setup/redis.py", "agents/services/guests/containers.py", "agents/services/template.py"),
-    *("agents/services/units/settings.py", "agents/storage/drbd/", "crm/daemon/observers/drbd_watch.py"),
+    *(
+        "agents/services/units/settings.py",
+        "crm/workflows/protect/data/resources.py",
+        "crm/daemon/observers/drbd_watch.py",
+    ),
     *("crm/shell/cluster/all_nodes.py", "crm/shell/installation/", "crm/shell/lab/", "crm/workflows/migration/"),
     *("crm/workflows/fencing/machine.py", "crm/workflows/protect/folders/adopt.py"),
     # Vigil reads these lines back with shlex, which lacks the shell's $'...'.
     *("crm/admin/commands/forms.py", "crm/admin/editing/same_commands.py", "crm/console/", "crm/workflows/wizards/"),
     "crm/workflows/protect/guests/request.py",
-    # These still print with shlex.
-    *("crm/health/status/copies.py", "crm/workflows/protect/data/"),
 )
 
 
@@ -78,7 +74,7 @@ def test_the_search_finds_a_value_in_a_command(source, is_found):
 
 def test_no_command_is_built_from_a_text_with_values(sources):
     likely = (name for name, text in sources.items() if re.search(rf"\b({'|'.join(PROGRAMS)}) .*\{{", text))
-    assert {name for name in likely if has_command(sources[name])} <= WITH_VALUES
+    assert [name for name in likely if has_command(sources[name])] == []
 
 
 def test_one_function_quotes_printed_commands(sources):

@@ -12,6 +12,7 @@ from itertools import permutations
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.formats.step_values import UNIT_NAME, known
 from agents.common.known_agents import resource_of
 
@@ -258,7 +259,8 @@ def with_metadata(device_bytes: int) -> int:
 
 
 def clearing(device: str) -> str:
-    return f"wipefs -a {device} && dd if=/dev/zero of={device} bs=1M count=1 conv=fsync"
+    zeroing = ("dd", "if=/dev/zero", f"of={device}", "bs=1M", "count=1", "conv=fsync")
+    return " && ".join(map(command_line, (("wipefs", "-a", device), zeroing)))
 
 
 def overlap(one: str, other: str) -> bool:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
 from agents.common.linux import mount_table
 from agents.common.process import programs
@@ -105,7 +106,9 @@ def lasting(configured: Collection[str]) -> Iterator[HostProblem]:
                 yield HostProblem(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
         for unit in (each for each in record.units if not records.guard_file(each).exists()):
             cause = f"{unit} can start without its data, because {records.guard_file(unit)} is missing"
-            yield HostProblem(Unmet.BAD_SETTING, cause, "To write it", f"crm protect {unit}", item=unit)
+            yield HostProblem(
+                Unmet.BAD_SETTING, cause, "To write it", command_line(("crm", "protect", unit)), item=unit
+            )
 
 
 def next_kernel() -> str:

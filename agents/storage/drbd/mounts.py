@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import glob
 import os
-import shlex
 import signal
 import stat
 import time
@@ -18,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.foreign_text import command_line
 from agents.common.linux import mount_table
 from agents.common.linux.mount_table import unescaped
 from agents.common.process import programs
@@ -58,7 +58,7 @@ def release(device: str, log: Callable[[str], object]) -> None:
         for command in _ends_of_kernel_uses(device, loops):
             if command not in asked:
                 asked.add(command)
-                log(f"freeing the volume: {shlex.join(command)}")
+                log(f"freeing the volume: {command_line(command)}")
             _try(*command)
         for process in {one for each in (device, *loops) for one in _holders(each, anywhere=is_late)}:
             with suppress(OSError):

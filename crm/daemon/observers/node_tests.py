@@ -22,6 +22,7 @@ from pathlib import Path, PurePath
 from typing import Any, Final, TypeVar
 
 from agents.checks.disk_space import LOST
+from agents.common.foreign_text import unescape_path
 from agents.common.linux import mount_table, writability
 from agents.common.linux.mount_table import Mount
 from agents.storage.drbd import local_disk
@@ -151,7 +152,7 @@ class NodeTests:
         on: dict[Requirement, Mount | None] = {}
         below = {each: local_disk.find(each.volume) for each in requirements if each.volume}
         for each in (each for each in requirements if not each.volume):
-            real = os.path.realpath(each.place)
+            real = os.path.realpath(unescape_path(each.place))
             moves = any(PurePath(path).is_relative_to(point) for path in (each.place, real) for point in moving)
             on[each] = None if moves else mount_table.of(mounts, real)
         chosen: dict[str, Mount] = {}

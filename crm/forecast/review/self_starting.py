@@ -11,6 +11,7 @@ from typing import Final
 
 from lxml import etree
 
+from agents.common.foreign_text import command_line
 from agents.runner.systemd.triggers import self_starting
 from agents.runner.systemd.units import unit_name
 from agents.types import Standard
@@ -56,12 +57,12 @@ def find(root: etree._Element, only: Collection[str] | None = None) -> Iterator[
     units = units_of(root, only)
     told = set()
     for unit, sources in self_starting(node_paths(), units).items():
-        names = " ".join(sources)
-        if (units[unit], names) in told:  # The unit has several names.
+        disabling = command_line(("systemctl", "disable", *sources))
+        if (units[unit], disabling) in told:  # The unit has several names.
             continue
-        told.add((units[unit], names))
+        told.add((units[unit], disabling))
         message = (
             f"systemd can start {unit} without the cluster, so it may run on two nodes; run on each node: "
-            f"systemctl disable {names} (with --now where the cluster does not run it)"
+            f"{disabling} (with --now where the cluster does not run it)"
         )
         yield ReportItem(Severity.WARNING, "starts-by-itself", xml.describe(units[unit]), message, "type")

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.formats import replication_lag
 from crm.admin.verbs.replicas import replication
 from crm.admin.verbs.replicas.replication import Progress, Standby
@@ -99,17 +99,16 @@ def _split_brain(data: Copies) -> Iterator[Finding]:
     others = [name for name in nodes if name not in primaries]
     # Vigil cannot know whose changes matter. It spells out only the way that keeps what clients see now.
     kept, victim = (*primaries, *others) if len(primaries) == len(others) == 1 else ("one node", "the other node")
-    device = _device(data)
     reason = f"DRBD has a split brain on {', '.join(nodes)}. The copies have different changes, and are not replicated"
     remedy = Remedy(
         Step(f"One side has to lose its changes ({_GUIDE})."),
         Step(f"To keep those of {kept}, first back up the disk of {victim}."),
         Step(
             f"Then, on {victim}",
-            f"drbdadm disconnect {device}; drbdadm connect --discard-my-data {device}",
+            f"{_drbdadm(data, 'disconnect')}; {_drbdadm(data, 'connect', '--discard-my-data')}",
             node=victim,
         ),
-        Step(f"Then, on {kept}", f"drbdadm adjust {device}", node=kept),
+        Step(f"Then, on {kept}", _drbdadm(data, "adjust"), node=kept),
     )
     if data.volume:
         chosen = kept if kept in nodes else "NODE"
@@ -145,7 +144,7 @@ def _suspended(data: Copies) -> Iterator[Finding]:
                 ),
                 Step(
                     f"To find the cause, on {node.name}",
-                    f"drbdadm status {_device(data)}; vigil cluster health",
+                    f"{_drbdadm(data, 'status')}; vigil cluster health",
                     node=node.name,
                 ),
             )
@@ -153,8 +152,8 @@ def _suspended(data: Copies) -> Iterator[Finding]:
             yield finding(data, Code.WRITES_SUSPENDED, reason, steps, Level.ERROR)
 
 
-def _device(data: Copies) -> str:
-    return shlex.quote(data.parameters.get("drbd_resource", "RESOURCE"))
+def _drbdadm(data: Copies, *words: str) -> str:
+    return command_line(("drbdadm", *words, data.parameters.get("drbd_resource", "RESOURCE")))
 
 
 def _unsafe(data: Copies, standby: Standby) -> Finding:

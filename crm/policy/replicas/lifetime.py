@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from agents.common import known_agents
+from agents.common.foreign_text import command_line
 from agents.common.formats.replication_record import DOUBTFUL, PROPERTY, PROPERTY_SET, VOID, ReplicationRecord, parse
 from crm.cib import difference, operations, xml
 from crm.cib.operations import Kind, Operation
@@ -92,7 +93,7 @@ def costs(base: _Element, root: _Element) -> Iterator[str]:
             service = Reader(root).parameter(_primitives(root)[name], "service").text or "SERVICE"
             yield (
                 f"Nobody has watched the copies of {after[name][1]} without {name}. None serves until you choose the "
-                f"newest:  crm protect {service} --source NODE"
+                f"newest:  {command_line(('crm', 'protect', service, '--source', 'NODE'))}"
             )
 
 

@@ -15,12 +15,12 @@ the configuration and in the nodes' records what is done. It always copies and c
 from __future__ import annotations
 
 import secrets
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from agents.common.known_agents import Kind
 from agents.runner.systemd.units import unit_name
 from agents.storage.drbd import facts
@@ -183,7 +183,7 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest | Gu
     order, found = survey(
         target, state, configuration.root, name, Order(parts.name if parts else name, (*present, *new))
     )
-    line = f"{base.line} {shlex.join(data.words)}".rstrip()
+    line = f"{base.line} {command_line(data.words)}".rstrip()
     subject = ServiceVolume(name, base, line, order, pair, found, _running(target, wish, order, found))
     if parts and present and not new:
         return adding.giving_up(subject, parts)
@@ -257,7 +257,7 @@ def _mistakes(
             if claim.value not in present and any(facts.overlap(claim.value, each) for each in new):
                 remedy = f"; expected --data {claim.value}"
                 if any(is_within(claim.value, each) for each in new):
-                    remedy = f"; first:  crm protect {name} --no-folder {claim.value}"
+                    remedy = f"; first:  {command_line(('crm', 'protect', name, '--no-folder', claim.value))}"
                 yield f"{claim.value} belongs to {element.get('id')}{remedy * (claim.kind is Kind.MIRRORED_FOLDER)}"
 
 

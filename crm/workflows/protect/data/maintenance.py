@@ -5,12 +5,12 @@ None of them keeps a journal. Each asks the nodes what is so, and does what is l
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
 from agents.storage.drbd.facts import MIB, Gauge, Order, Room, with_metadata
 from crm.admin.verbs import unmanaged
@@ -114,7 +114,7 @@ class Pair:
         return refusal(self.parts.service, problems)
 
     def line(self, verb: str, *words: str) -> str:
-        return shlex.join(("crm", "data", verb, self.parts.service, *words))
+        return command_line(("crm", "data", verb, self.parts.service, *words))
 
     def absent(self) -> Iterator[str]:
         """Yield why DRBD does not run on both nodes."""
@@ -278,7 +278,7 @@ def keep(target: Target, configuration: Configuration, name: str, node: str) -> 
         moving.committing("", partial(resources.forbid_serving, parts=parts, node=loser)).run(run)
 
     volume = pair.gauges[loser].volume
-    saving = shlex.join(("dd", f"if={volume.store if volume else ''}", "of=FILE", "bs=1M"))
+    saving = command_line(("dd", f"if={volume.store if volume else ''}", "of=FILE", "bs=1M"))
     return Work(
         parts.service,
         line,

@@ -13,13 +13,13 @@ A set-up that has not switched to its volume needs no copy. Its disks hold nothi
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from agents.common.foreign_text import command_line
 from agents.keeper.set_aside import with_reserve
 from agents.runner.systemd.units import unit_name
 from agents.storage.drbd.facts import Host, Order
@@ -132,7 +132,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
             questions.append(f"{service.name} will stop while its last changes are copied.")
     return replace(
         rest,
-        line=shlex.join(("crm", "unprotect", name)),
+        line=command_line(("crm", "unprotect", name)),
         settled=rest.settled | {volumes.CODE},
         steps=(*steps, *rest.steps),
         questions=(*questions, *rest.questions),
@@ -159,7 +159,8 @@ def _problems(state: ClusterState, service: Service, name: str, parts: Parts, ho
     if name != service.name and sum(each.endswith(".service") for each in service.units) > 1:
         yield f"it shares the volume of {service.name}; expected:  crm unprotect {service.name}"
     if parts.phase is Phase.ADDING:
-        yield f"a folder is being added to its volume; repeat that command, or give it up:  crm protect {service.name}"
+        giving_up = command_line(("crm", "protect", service.name))
+        yield f"a folder is being added to its volume; repeat that command, or give it up:  {giving_up}"
     if not home:
         yield f"no node has its data mounted; see:  crm why {parts.mount}"
     elif not any(node.name == home and node.online and not node.standby for node in state.nodes):

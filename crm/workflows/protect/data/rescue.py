@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from agents.common.foreign_text import command_line
 from agents.storage.drbd.facts import Gauge, Order
 from crm.admin.verbs import lifecycle
 from crm.admin.verbs.resources import state_of
@@ -31,7 +31,7 @@ def plan_alone(state: ClusterState, parts: Parts, node: str) -> Work:
         raise WizardError(f"{other} has not been fenced, and may still serve {parts.service}; see:  crm status")
     return Work(
         parts.service,
-        shlex.join(("crm", "data", "keep", parts.service, node)),
+        command_line(("crm", "data", "keep", parts.service, node)),
         (f"{parts.service} goes on with the copy of {node}. {ON_RETURN}", MAKE_SURE),
         (f"{parts.service} loses all that {other} has written without {node}.",),
         (Action(f"Choose the copy of {node}.", partial(serve_alone, parts=parts, node=node), ""),),
@@ -63,7 +63,7 @@ def serve_alone(run: Run, parts: Parts, node: str) -> None:
 
 def plan_repair(parts: Parts, home: str, gauge: Gauge) -> Work:
     """Plan the repair of a file system for which e2fsck needs a person's consent."""
-    saving = shlex.join(("dd", f"if={gauge.volume.store if gauge.volume else ''}", "of=FILE", "bs=1M"))
+    saving = command_line(("dd", f"if={gauge.volume.store if gauge.volume else ''}", "of=FILE", "bs=1M"))
     let_mount = moving.committing(
         f"Mount the volume, and start {parts.service}.", partial(resources.let_mount, name=parts.name)
     )
@@ -80,7 +80,7 @@ def plan_repair(parts: Parts, home: str, gauge: Gauge) -> Work:
     )
     return Work(
         parts.service,
-        shlex.join(("crm", "data", "repair", parts.service)),
+        command_line(("crm", "data", "repair", parts.service)),
         (
             f"The file system of {parts.service} has errors. DRBD has copied them, so both nodes have them.",
             f"To save the present state first, while {parts.service} is stopped, on {home}:  {saving}",

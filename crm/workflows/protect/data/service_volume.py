@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -10,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from agents.checks.port_probe import opening_commands
+from agents.common.foreign_text import command_line
 from agents.common.ipc.errors import ApiError
 from agents.storage.drbd.facts import Order, Volume
 from crm.admin.verbs.fence import fence_reach
@@ -131,7 +131,7 @@ def _about_originals(node: str, answer: Mapping[str, Sequence[str]]) -> Iterator
     for path in answer.get("late", ()):
         yield f"{path} on {node} has changed after its folder was copied. Look there for what the volume lacks."
     if paths := answer["kept"]:
-        yield f"{node} keeps what was there before. To discard it, there:  {shlex.join(('rm', '-r', *paths))}"
+        yield f"{node} keeps what was there before. To discard it, there:  {command_line(('rm', '-r', *paths))}"
 
 
 def of_shell(target: Target, home: str, folders: Sequence[str]) -> Iterator[str]:
