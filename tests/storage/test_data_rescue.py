@@ -12,6 +12,9 @@ from rig_faults import bring_back, cut_power, other, revert_disk, snapshot_disk
 from rig_stages import MARKS, booted, clustered, joined, machines, settle
 from volume_service import SMALL, assert_whole, await_copy, installed, on_lvm
 
+from agents.storage.drbd import settings
+from agents.storage.drbd.facts import Volume
+
 pytestmark = [pytest.mark.extended, *MARKS]
 
 FILL = "mkdir /srv/data/{0} && cd /srv/data/{0} && for i in 1 2 3; do head -c 200000 /dev/urandom > $i; done"
@@ -119,6 +122,7 @@ def test_the_last_copy_serves_after_one_command(pair) -> None:
     said = " ".join(rig.run(spare, "crm --force cluster serve-alone 2>&1").split())
     assert f"may lose all that {home} wrote" in said, said
     assert client.server() == spare
+    assert "resource-and-stonith" in rig.run(spare, "drbdsetup show vigil-rows")
     bring_back(rig, home)
 
 
@@ -167,3 +171,13 @@ def test_a_damaged_file_system_is_told_and_one_command_repairs_it(pair) -> None:
     assert "dd if=/dev/own/vigil-rows-" in rig.run(home, "crm --preview data repair rows")
     rig.run(home, "crm --force data repair rows")
     rig.run(client.server(), "ls /srv/data/old && touch /srv/data/old/new")
+
+
+def test_drbdadm_takes_the_settings_for_version_9_after_a_replacement(pair) -> None:
+    rig = pair[0]
+    first = Volume("nine", "0123abcd", 101, 7790, {"n1": "192.0.2.1", "n3": "192.0.2.3"}, "file", "", 1 << 30)
+    replaced = first.with_nodes({"n1": "192.0.2.1", "a": "192.0.2.4"}, "n1")
+    dry_run = "cat > /tmp/nine && DRBD_DRIVER_VERSION_OVERRIDE=9.2.0 drbdadm -c /tmp/nine -d up vigil-nine"
+    commands = rig.run("n1", dry_run, settings.drbd(replaced, "a" * 32, 9, "/run/vigil/commands"))
+    assert "new-resource vigil-nine 0 " in commands
+    assert "new-peer vigil-nine 1 --_name=a --fencing=resource-and-stonith" in commands

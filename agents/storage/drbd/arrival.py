@@ -21,6 +21,7 @@ from agents.runner.host import StepError, run
 from agents.storage.drbd import file_system, maintenance, records
 from agents.storage.drbd.facts import Order, Volume
 from agents.storage.drbd.lineage import Disk, Fate, Side
+from agents.storage.drbd.settings import FENCING
 
 Job = Mapping[str, Any]
 _ROLE_BIT: Final = 1
@@ -45,13 +46,27 @@ def serve_alone(order: Order) -> None:
     # A copy with changes of its own has parted earlier. A repeated call must keep that point.
     if not state.is_primary and not (found := _read_disk(volume)).may_be_source:
         _note(volume, fork=asdict(found))
-    if state.disk != "UpToDate":
-        try:
-            # With force, DRBD 8.4 begins two generations and forgets the common one. The peer would return to a split.
-            run("drbdadm", "primary", volume.resource)
-        except StepError:
-            run("drbdadm", "primary", "--force", volume.resource)
+    if state.disk != "UpToDate" and not (state.disk == "Consistent" and _promote_unfenced(volume)):
+        run("drbdadm", "primary", "--force", volume.resource)
         run("drbdadm", "secondary", volume.resource)  # The cluster promotes it.
+
+
+def _promote_unfenced(volume: Volume) -> bool:
+    """Make a consistent disk up to date without force. Return False with DRBD 9, which has no such option of a disk.
+
+    With force, DRBD 8.4 begins two generations and forgets the common one. The peer would return to a split brain.
+    Without force it asks the handler, which refuses a disk that is not up to date.
+    """
+    try:
+        run("drbdadm", "disk-options", "--fencing=dont-care", volume.resource)
+    except StepError:
+        return False
+    try:
+        run("drbdadm", "primary", volume.resource)
+        run("drbdadm", "secondary", volume.resource)
+    finally:
+        run("drbdadm", "disk-options", f"--fencing={FENCING}", volume.resource)
+    return True
 
 
 def _look(volume: Volume, _: Job) -> Job:

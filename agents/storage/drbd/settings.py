@@ -9,6 +9,7 @@ from typing import Final
 from agents.storage.drbd.facts import HOME, Room, Volume
 
 HANDLERS: Final = "/usr/lib/drbd"
+FENCING: Final = "resource-and-stonith"
 _RATES: Final = "resync-rate 20M; c-min-rate 20M; c-max-rate 200M; c-fill-target 1M;"
 """By default, DRBD slows a resync down to 250 KiB/s beside other writes. The failover could be gone for days."""
 _HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
@@ -21,7 +22,7 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
     """
     if not re.fullmatch("[0-9a-f]{32,62}", secret):
         raise ValueError("expected a secret of 32 to 62 hex digits")
-    nine, fencing = major >= 9, "fencing resource-and-stonith;"
+    nine, fencing = major >= 9, f"fencing {FENCING};"
     script = f"PATH={commands}:$PATH {HANDLERS}/crm-{{}}-peer{'.9' if nine else ''}.sh"
     lines = [
         f"device {volume.device};",
