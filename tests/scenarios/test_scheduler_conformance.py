@@ -36,7 +36,7 @@ READ_AS_LIVE = (
     "restart-with-extra-op-params",
 )
 """They have hidden passwords or tracing. `-x` reads these like Pacemaker, and `-L` like a DC."""
-ONLY_FOR_THE_DAEMON = re.compile(r""" (?:series|reasons)=(?:"[^"]*"|'[^']*')""")
+ONLY_FOR_THE_DAEMON = re.compile(r""" (?:series|reasons|double-runs)=(?:"[^"]*"|'[^']*')""")
 
 pytestmark = pytest.mark.timeout(1200)  # A large set takes long on a busy machine.
 each_set = pytest.mark.parametrize(

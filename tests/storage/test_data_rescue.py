@@ -9,7 +9,7 @@ import pytest
 from rig import NODES, Rig, until
 from rig_client import Client, writing
 from rig_faults import bring_back, cut_power, other, revert_disk, snapshot_disk
-from rig_stages import MARKS, booted, clustered, joined, machines, settle
+from rig_stages import MARKS, booted, clustered, joined, machines
 from volume_service import SMALL, assert_whole, await_copy, installed, on_lvm
 
 from agents.storage.drbd import settings
@@ -162,13 +162,13 @@ def test_the_service_leaves_a_hanging_disk_but_not_that_of_the_spare(pair) -> No
 
 
 def test_a_damaged_file_system_is_told_and_one_command_repairs_it(pair) -> None:
-    rig, client, home, _ = pair
+    rig, client, home, spare = pair
     rig.run(home, DAMAGE)
     rig.wait(home, "crm status | grep 'crm data repair rows'")
-    settle(rig, home)
     assert json.loads(rig.attempt(home, "crm status --json").stdout)["health"] != "good"
     assert not any(rig.attempt(node, "mountpoint /srv/data").returncode == 0 for node in NODES)
-    assert "dd if=/dev/own/vigil-rows-" in rig.run(home, "crm --preview data repair rows")
+    rig.wait(spare, "journalctl -b -u vigild | grep 'start of rows-data failed'")
+    assert "dd if=/dev/own/vigil-rows-" in rig.run(home, "crm --preview data repair rows 2>&1")
     rig.run(home, "crm --force data repair rows")
     rig.run(client.server(), "ls /srv/data/old && touch /srv/data/old/new")
 

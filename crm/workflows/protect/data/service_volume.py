@@ -96,11 +96,15 @@ class ServiceVolume:
         catching_up.wait(lambda: " ".join(self._copies(run.target, safe=False)), CURRENT_S)
         remaining = (
             *self._copies(run.target, safe=False),
-            *(text for node, answer in tidied.items() for text in _about_originals(node, answer)),
+            *(text for node, answer in tidied.items() for text in _late_changes(node, answer)),
             "DRBD does not encrypt what it sends, and a mirror is no backup:  crm help guide/data",
         )
+        done = (
+            *self._copies(run.target, safe=True),
+            *(_originals(node, answer["kept"]) for node, answer in tidied.items() if answer["kept"]),
+        )
         proven = self.base.proof(run) if self.base.proof else Report(())
-        return proven.followed_by(Report(tuple(self._copies(run.target, safe=True)), remaining=remaining))
+        return proven.followed_by(Report(done, remaining=remaining))
 
     @property
     def _online(self) -> list[str]:
@@ -127,11 +131,13 @@ class ServiceVolume:
                 yield f"{each.node} has each flushed write to {folders}." if safe else f"{each.node} {each.text}."
 
 
-def _about_originals(node: str, answer: Mapping[str, Sequence[str]]) -> Iterator[str]:
+def _late_changes(node: str, answer: Mapping[str, Sequence[str]]) -> Iterator[str]:
     for path in answer.get("late", ()):
         yield f"{path} on {node} has changed after its folder was copied. Look there for what the volume lacks."
-    if paths := answer["kept"]:
-        yield f"{node} keeps what was there before. To discard it, there:  {command_line(('rm', '-r', *paths))}"
+
+
+def _originals(node: str, paths: Sequence[str]) -> str:
+    return f"{node} keeps what was there before. To discard it, there:  {command_line(('rm', '-r', *paths))}"
 
 
 def of_shell(target: Target, home: str, folders: Sequence[str]) -> Iterator[str]:

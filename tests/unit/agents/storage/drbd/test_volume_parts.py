@@ -269,7 +269,7 @@ def test_a_repeated_step_never_formats_a_device_with_content(monkeypatch, tmp_pa
 
 def test_a_node_with_a_volume_repeats_its_checks(monkeypatch):
     monkeypatch.setattr(host, "has_systemd", lambda: True)
-    monkeypatch.setattr(host.programs, "run", lambda words: subprocess.CompletedProcess(words, 1))
+    monkeypatch.setattr(host.programs, "run", lambda words, **_: subprocess.CompletedProcess(words, 1, "", ""))
     monkeypatch.setattr(host, "next_kernel", lambda: "6.12.0")
     monkeypatch.setattr(disks, "module_version", lambda *other: None if other else 8)
     assert not list(host.lasting([VOLUME.resource]))

@@ -24,6 +24,7 @@ from crm.admin.verbs.resources import state_in
 from crm.health.checks.results import Results
 from crm.health.status import read as status
 from crm.policy import inject, service_parts
+from crm.policy.replicas import drbd_bans
 from crm.workflows.driver import driver
 from crm.workflows.protect.data import resources
 from crm.workflows.protect.folders import adopt as folders
@@ -207,7 +208,9 @@ def test_one_side_of_a_split_brain_gives_up_its_changes_while_it_does_not_serve(
     assert with_fault(cluster, f"--force data keep shop {kept}", lost_client, 2)
     assert crm(f"--force data keep shop {kept}") == 0
     assert [each for each in cluster.steps if "discard" in each] == [f"discard {loser}"]
-    assert cluster.constraints == before and cluster.where("shop")
+    # The daemon lifts the doubt when it has compared the copies.
+    assert set(cluster.constraints) == {*before, drbd_bans.doubt_id("shop", loser)}
+    assert cluster.where("shop")
 
 
 @pytest.mark.parametrize("at", [0, 2, 3, 4, 5])
