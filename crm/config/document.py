@@ -89,7 +89,7 @@ def remove_row(rows: Any, place: int) -> None:
 
 def _gathered(text: str) -> str:
     """Return a text in which the tables of a list stand together. tomlkit would move them without their comments."""
-    lines, names, starts = text.splitlines(), [""], [0]
+    lines, names, starts = text.removesuffix("\n").split("\n"), [""], [0]
     for name, start in table_lines(text):
         while start > starts[-1] and lines[start - 1].lstrip().startswith("#"):
             start -= 1

@@ -32,7 +32,7 @@ def key_lines(text: str) -> dict[str, int]:
     lines: dict[str, int] = {}
     counts: dict[str, int] = {}
     prefix, depth, quote = "", 0, ""
-    for number, line in enumerate(text.splitlines(), start=1):
+    for number, line in enumerate(text.removesuffix("\n").split("\n"), start=1):
         rest = line
         if not depth and not quote:
             table = _TABLE.match(line)
@@ -58,7 +58,7 @@ def table_lines(text: str) -> list[tuple[str, int]]:
     """Return the name of each table of a valid TOML document, and the line of its header, from 0."""
     found = []
     depth, quote = 0, ""
-    for number, line in enumerate(text.splitlines()):
+    for number, line in enumerate(text.removesuffix("\n").split("\n")):
         table = None if depth or quote else _TABLE.match(line)
         if table:
             found.append((_dotted(table[2]), number))

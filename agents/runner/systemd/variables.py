@@ -8,7 +8,6 @@ whatever its name is. Hiding the other values, such as ports and paths, would ma
 from __future__ import annotations
 
 import glob
-import os
 import re
 import shlex
 import stat
@@ -20,14 +19,16 @@ from typing import Final
 from agents.common import secrecy
 from agents.runner.systemd.parts import Properties, all_properties, commands
 
-SHOW: Final = ("show", "--property=Environment,EnvironmentFiles,ExecStart", "--")
+SHOW: Final = ("show", "--property=Environment,EnvironmentFiles,ExecStart,ExecStartPre", "--")
 """The arguments of systemctl before the names of the units."""
 MAX_BYTES: Final = 1 << 20
 _ASSIGNMENT: Final = re.compile(
     r"""^[ \t]*(\w+)[ \t]*=[ \t]*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|((?:[^\\\n]|\\.)*))""", re.MULTILINE | re.DOTALL
 )
 """A value in an environment file. Quotes and a backslash continue it on the next line (systemd.exec(5))."""
-_KEY: Final = re.compile(r"(?!/\w+/|\w+://)(?=.*[A-Za-z])(?=.*(\d|[a-z][A-Z]))\S{8,}")
+_KEY: Final = re.compile(r"(?=.*[A-Za-z])(?=.*\d|.*[a-z].*[A-Z]|.*[A-Z].*[a-z])\S{8,}")
+_URL: Final = re.compile(r"[\w+]+://(?:([^/@:]*)[^/@]*@)?")
+_TOP_FOLDERS: Final = re.compile(r"/(bin|dev|data|etc|home|lib\w*|media|mnt|opt|root|run|sbin|srv|tmp|usr|var)/")
 
 
 def split_words(text: str) -> list[str]:
@@ -49,10 +50,18 @@ def read(units: Iterable[Properties]) -> dict[str, str]:
 
 def find_secrets(unit: Properties) -> set[str]:
     """Return the secret values. A log has each line of a long one by itself."""
-    found = {value for _, line, _ in commands(unit, "ExecStart") for value in secrecy.values_in({"command": line})}
+    lines = (line for key in ("ExecStartPre", "ExecStart") for _, line, _ in commands(unit, key))
+    found = {value for line in lines for value in secrecy.values_in({"command": line})}
     for name, value, is_private in _assignments(unit):
-        found |= {value} if is_private and _KEY.fullmatch(value) else secrecy.values_in({name: value})
+        found |= secrecy.values_in({name: value}) | (_keys_in(value) if is_private else set())
     return {line.strip() for value in found for line in value.splitlines()}
+
+
+def _keys_in(value: str) -> set[str]:
+    """Return what looks like a key. In a URL, that can be the user. A key in base64 may begin with a slash."""
+    url = _URL.match(value)
+    key = (url[1] or "") if url else value
+    return {key} if _KEY.fullmatch(key) and not _TOP_FOLDERS.match(key) else set()
 
 
 def find_secrets_in(shown: str) -> set[str]:
@@ -69,8 +78,12 @@ def _assignments(unit: Properties) -> Iterator[tuple[str, str, bool]]:
             if path.is_file():
                 with path.open("rb") as file:
                     text = file.read(MAX_BYTES).decode("utf-8-sig", "replace").replace("\0", "").replace("\r\n", "\n")
-                    is_private = not os.fstat(file.fileno()).st_mode & stat.S_IROTH
+                is_private = not _is_public(path.resolve())
                 yield from ((each[1], _unquote(each), is_private) for each in _ASSIGNMENT.finditer(text))
+
+
+def _is_public(file: Path) -> bool:
+    return bool(file.stat().st_mode & stat.S_IROTH) and all(each.stat().st_mode & stat.S_IXOTH for each in file.parents)
 
 
 def _unquote(assignment: re.Match[str]) -> str:

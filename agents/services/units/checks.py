@@ -68,7 +68,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     result = _with_replaced(result, application)
     if check.given["cloned"]:  # Each copy has its own state.
         return result
-    state = State(application, followed)
+    state = State(application, followed, map(unescape_path, check.given.get("foreign", ())))
     places = state.places()
     named = (
         HostProblem(

@@ -21,6 +21,7 @@ from agents.runner.systemd import parts
 from agents.services.units import inspection
 from agents.services.units.facts import Belongings, Place
 from agents.services.units.inspection import Properties
+from agents.services.units.rights import name_of
 from agents.services.units.settings import UnitSettings, hosted
 from agents.services.units.state_folders import MAX_PLACES, State
 from agents.storage.mirror import embedded_databases
@@ -34,14 +35,14 @@ _GUARDED: Final = re.compile(r"is-active|crm_resource|crm resource (status|locat
 _OF_THE_NODE: Final = re.compile(r"(vigil|systemd-|logrotate\.|dbus\.)")
 
 
-def belongings(name: str, followed: Sequence[str]) -> Belongings:
-    """Inspect a unit. `followed`: the places that the cluster mirrors or mounts."""
+def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = ()) -> Belongings:
+    """Inspect a unit. `followed`: the places that the cluster mirrors or mounts. `foreign`: those of other services."""
     unit, family = inspection.with_family(name) if has_systemd() else (None, ())
     if unit is None or not family:
         return Belongings()
     followed = list(map(unescape_path, followed))
     application = UnitSettings(unit, family, Notes(), lambda path: is_in(path, followed))
-    state, unit = State(application, followed), inspection.with_udp(unit)
+    state, unit = State(application, followed, map(unescape_path, foreign)), inspection.with_udp(unit)
     places = _described(state.places(), application, state)
     places += _written_settings(application, state)
     own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
@@ -69,14 +70,15 @@ def belongings(name: str, followed: Sequence[str]) -> Belongings:
         ),
         installed=True,
         running=unit.running,
+        has_more=state.has_more,
         refused=_refused(state, followed),
         writers={escape_path(path): users for path, users in state.writers().items()},
     )
 
 
 def _refused(state: State, followed: Sequence[str]) -> list[Place]:
-    linked = (each for each in state.refused.values() if each.firm and not is_in(each.path, followed))
-    return list(map(_escaped, linked))[:MAX_PLACES]
+    used = (each for each in state.refused.values() if (each.firm or each.written) and not is_in(each.path, followed))
+    return list(map(_escaped, used))[:MAX_PLACES]
 
 
 def _escaped(place: Place) -> Place:
@@ -105,7 +107,8 @@ def _written_settings(application: UnitSettings, state: State) -> Iterator[Place
             if owned and not any(is_within(folder, each) for each in found):
                 found.append(folder)
     outer = (each for each in found if not any(each != other and is_within(each, other) for other in found))
-    return (Place(each, f"{application.stem} can change these settings itself", writable=True) for each in outer)
+    why, users = f"{application.stem} can change these settings itself", sorted(map(name_of, state.accounts))
+    return (Place(each, why, writable=True, chosen_by=users) for each in outer)
 
 
 class _Signs:

@@ -28,6 +28,8 @@ class Order:
     stop: Sequence[str] = ()
     followed: Sequence[str] = ()
     """For the step `discover`: the places that the cluster mirrors or mounts."""
+    foreign: Sequence[str] = ()
+    """Those of them that other services have. A link in them is not the unit's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,10 +161,12 @@ class Belongings:
     """Such as `TCP 80`."""
     installed: bool = False
     running: bool = False
+    has_more: bool = False
+    """It has more places than one answer names."""
     refused: Sequence[Place] = ()
-    """The places to which a link leads, although its user may not write there."""
+    """The places that it has chosen and seems to use, although its user may not write there."""
     writers: Mapping[str, Sequence[str]] | None = None
-    """The users who may write in each followed place that has files. None: unknown, as on a node of 0.5.0."""
+    """The users who may write in each followed place that exists. None: unknown, as on a node of 0.5.0."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Belongings:

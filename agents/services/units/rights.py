@@ -29,7 +29,7 @@ class Rights:
     """`accounts`: the users of an application, without root. `groups`: those that its unit gives them."""
 
     def __init__(self, accounts: Collection[int], groups: Collection[int] = ()) -> None:
-        self.accounts = accounts
+        self.accounts, self._unit_groups = accounts, groups
         self._groups = {user: {*_groups_of(user), *groups} for user in accounts}
 
     def resolve(self, path: str) -> tuple[str, set[int]]:
@@ -74,7 +74,8 @@ class Rights:
         if stat.S_ISLNK(found.st_mode) or (right == os.W_OK and found.st_mode & stat.S_ISVTX):
             return False
         if user not in self._groups:
-            self._groups[user] = set(_groups_of(user))
+            # A dynamic user has no account while its unit is stopped.
+            self._groups[user] = set(_groups_of(user) or self._unit_groups)
         # With an ACL, the bits of the group are its mask.
         groups, mask = self._groups[user], found.st_mode >> 3
         entries = _acl(path) or [(_OWNING_GROUP, mask, 0)]

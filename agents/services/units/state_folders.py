@@ -66,10 +66,14 @@ _NO_LOCAL_DISK: Final = re.compile(r"nfs4?|cifs|smb3|gfs2|ocfs2|ceph|virtiofs|9p
 
 
 class State:
-    """One look at an application. `followed`: the places that the cluster mirrors or mounts."""
+    """One look at an application.
 
-    def __init__(self, application: UnitSettings, followed: Iterable[str]) -> None:
+    `followed`: the places that the cluster mirrors or mounts. `foreign`: those of them that other services have.
+    """
+
+    def __init__(self, application: UnitSettings, followed: Iterable[str], foreign: Iterable[str] = ()) -> None:
         self._application, self._followed = application, list(followed)
+        self._own_followed = {*self._followed} - {*foreign}
         self._mounts = mounts.mounted()
         self._own = (*application.row.own.split(), *application.made("CacheDirectory", "LogsDirectory"))
         self._output: set[str] = set()
@@ -78,6 +82,8 @@ class State:
         """The users who have chosen a place; none if root has named it, too."""
         self.refused: dict[str, Place] = {}
         """The places that users have chosen without the right to write there. `places` finds them."""
+        self.has_more = False
+        """Whether `places` has left some out."""
 
     def places(self) -> list[Place]:
         firm = _outermost(self._firm())
@@ -89,12 +95,17 @@ class State:
         )
         # Of a folder that follows in part, the rest only matters if it has files.
         counted = (each for each in found if each.path in firm or each.path in named or each.digest or each.written)
-        return list(islice(counted, MAX_PLACES))
+        places = list(islice(counted, MAX_PLACES + 1))
+        self.has_more = len(places) > MAX_PLACES
+        return places[:MAX_PLACES]
 
     def writers(self) -> dict[str, list[str]]:
-        """Return who may write in each followed place that has files: its owner, and the unit's users."""
-        used = (each for each in self._followed if self._is_data(each) and (os.path.isfile(each) or _entries(each)))
-        return {each: list(map(name_of, self._rights.writers(each, {_owner(each), *self.accounts}))) for each in used}
+        """Return who may write in each followed place that exists: its owner, and the unit's users."""
+        local = (each for each in self._followed if each.startswith("/etc/") or self._is_data(each))
+        return {
+            each: list(map(name_of, self._rights.writers(each, {_owner(each), *self.accounts})))
+            for each in filter(os.path.lexists, local)
+        }
 
     def with_host_name(self) -> list[str]:
         """Return the open paths that have the name of this host. Old folders and the names of mails do not count."""
@@ -180,14 +191,15 @@ class State:
         found |= {path: why for path, why in self._in_use() if path not in found}
         for link in (
             one
-            for each in sorted({*islice(_outermost(found), MAX_PLACES), *self._followed})
+            for each in sorted({*islice(_outermost(found), MAX_PLACES), *self._own_followed})
             for one in self._links_in(each)
         ):
             why = f"the link {link} leads there"
             for path, choosers in self._possible([link]) if self._is_data(_target(link)) else ():
                 is_other = os.path.isdir(path) and not self._has_code(path) and not is_within(link, path)
-                if is_other and self._admit(path, choosers, why, is_firm=True) and not application.follows(path):
-                    found.setdefault(path, why)
+                for place in self._permitted(path, choosers, why, is_firm=True) if is_other else ():
+                    if not application.follows(place):
+                        found.setdefault(place, why)
         return found
 
     def _in_use(self) -> Iterator[tuple[str, str]]:
@@ -234,17 +246,32 @@ class State:
             (application.package.state, "its package has it", set()),
         ):
             for path, choosers in self._possible(paths):
-                yield from ((each, why) for each in self._admitted(path, choosers | authors, why))
+                for place in self._whole(path):
+                    yield from ((each, why) for each in self._permitted(place, choosers | authors, why, is_firm=False))
 
-    def _admitted(self, path: str, choosers: Collection[int], why: str) -> Iterator[str]:
-        """Yield what counts of a named path. Of a folder of others, that is the user's own folders in it."""
-        for place in self._whole(path):
-            if self._admit(place, choosers, why, is_firm=False):
-                yield place
-                continue
-            inner = (each.path for each in _entries(place) if each.is_dir(follow_symlinks=False))
-            own = (each for each in inner if self._rights.writers(each, choosers) and not self._is_scratch(each))
-            yield from (each for each in own if self._admit(each, choosers, why, is_firm=False))
+    def _permitted(self, place: str, choosers: Collection[int], why: str, *, is_firm: bool) -> Iterator[str]:
+        """Yield what counts of a place. Of a folder of others, that is the users' own folders in it.
+
+        Their files directly in a folder of others cannot follow. The refusal is then marked as written, to be told.
+        """
+        if self._admit(place, choosers, why, is_firm=is_firm):
+            yield place
+            return
+        waiting, seen = deque([place]), 0
+        while waiting and seen < MAX_ENTRIES:
+            entries = _entries(waiting.popleft())
+            seen += len(entries)
+            for entry in (
+                each for each in entries if not self._is_scratch(each.path) and each.path not in self._mounts
+            ):
+                if not entry.is_dir(follow_symlinks=False):
+                    if _owner(entry.path) in choosers:
+                        self.refused[place] = replace(self.refused[place], written=True)
+                elif able := self._rights.writers(entry.path, choosers):
+                    self._note(entry.path, able)
+                    yield entry.path
+                else:
+                    waiting.append(entry.path)
 
     def _whole(self, path: str) -> list[str]:
         """Return a named folder, or a named file with what belongs to it."""

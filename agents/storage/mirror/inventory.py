@@ -149,7 +149,10 @@ def _of_places(scope: Scope) -> Iterator[HostProblem]:
     for root in scope.roots:
         if (real := os.path.realpath(root)) != root:
             cause = f"{root} leads through a link, and links are never followed"
-            yield _not_copied(root, cause, f"expected {real} or {parent_of(real)}")
+            # The application may have chosen the target.
+            is_roots = all(each.lstat().st_uid == 0 for each in (Path(root), *Path(root).parents) if each.is_symlink())
+            own = f"expected {real} or {parent_of(real)}"
+            yield _not_copied(root, cause, own if is_roots else "put the folder back in place of that user's link")
     yield from (_not_copied(point, f"{point} is in /etc/fstab, but not mounted") for point in mounts.missing(scope))
     kinds = mounts.mounted()
     deepest = {max((each for each in kinds if is_within(root, each)), key=len, default="") for root in scope.roots}

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import shlex
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -64,6 +64,11 @@ def checks_of(document: _Element, node: str) -> list[Check]:
     return [*found, Check(Topic.HOLDER)] if any(each.kind == Topic.HOLDER for each in found) else found
 
 
+def foreign_places(document: _Element, node: str, services: Collection[str]) -> list[str]:
+    """Return the mirrored and mounted places that need not be on the same node as these services."""
+    return _Site(document, node).foreign_to(services)
+
+
 class _Site:
     def __init__(self, document: _Element, node: str) -> None:
         self._settings = Reader.agreed(document)
@@ -117,6 +122,7 @@ class _Site:
         if part.unit:
             given = {"unit": part.unit, "cloned": part.is_cloned, "timeouts_s": self._timeouts_s(part)}
             places = {"provided": self._provided_for(part), "mirrored": self._mirrored}
+            places |= {"foreign": foreign} if (foreign := self.foreign_to([part.top])) else {}
             return Check(Topic.UNIT, part.id, given | places | self._test(part))
         if not part.is_original:
             return None
@@ -153,6 +159,16 @@ class _Site:
             return {}
         operations = part.element.iterfind("operations/op")
         return {each.get("name", ""): (milliseconds(each.get("timeout")) or 0) // 1000 for each in operations}
+
+    def foreign_to(self, tops: Collection[str]) -> list[str]:
+        near = {*tops, *(each for top in tops for each in self._beside.get(top, ()))}
+        places = {
+            place: part.top
+            for top in sorted(self.services, key=near.__contains__)
+            for part in self.services[top]
+            for place in part.claimed(Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)
+        }
+        return sorted(place for place, top in places.items() if top not in near)
 
     def _provided_for(self, part: _Part) -> list[str]:
         """Return the places where other resources may bring files. An agent without claims can do that anywhere."""

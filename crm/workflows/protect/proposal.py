@@ -22,6 +22,7 @@ from agents.checks.check import Topic
 from agents.common import known_agents
 from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
+from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.known_agents import Kind
 from agents.common.secrecy import covered
@@ -34,6 +35,7 @@ from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import read
 from crm.cib import claims
 from crm.cib.settings import Reader
+from crm.health.checks.required_checks import foreign_places
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Offer, Report, Run, Work
 from crm.workflows.protect import nodes, problems
@@ -169,13 +171,15 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
     taken = {unit for each in known_services for unit in each.units}
     units = [unit for each in own for unit in each.units]
     units += [each for each in wish.units if each not in units and each not in names]
-    online = [node.name for node in state.nodes if node.online and not node.unclean and not node.is_remote]
-    online = allowed(cib, own[0].name, online) if own and not wish.nodes else online
-    online = [each for each in online if each.lower() in map(str.lower, wish.nodes or (each,))]
+    hosts = [node.name for node in state.nodes if not node.is_remote]
+    hosts = allowed(cib, own[0].name, hosts) if own and not wish.nodes else hosts
+    hosts = [each for each in hosts if each.lower() in map(str.lower, wish.nodes or (each,))]
+    online = [node.name for node in state.nodes if node.name in hosts and node.online and not node.unclean]
     if not (units and online) or any(each.is_cloned for each in own):
         return Proposal(wish)
     followed = [each for each in (*_followed(cib), *mounted) if each not in wish.folders.removed]
-    ask = partial(_ask, target, followed=followed)
+    foreign = foreign_places(cib, online[0], [each.name for each in own])
+    ask = partial(_ask, target, followed=followed, foreign=foreign)
     found = {node: ask(node, units) for node in online}
     home = max(found, key=lambda node: _claim(found[node]))
     companions: list[str] = []
@@ -190,6 +194,7 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
     if chosen := [each.path for places in seen for each in places if each.chosen_by and _is_in(each.path, wanted)]:
         # A node tells its rights for the places that follow.
         rights = {node: _ask(target, node, list(found[node]), chosen) for node in online if node != home}
+        rights |= {node: dict.fromkeys(found[home], Belongings()) for node in hosts if node not in online}
         found[home] = {unit: _confirmed(each, chosen, unit, rights) for unit, each in found[home].items()}
     has_address = bool(wish.ip or any(each.addresses for each in own))
     # With a resource's name, the units of the command must be those of the resource.
@@ -198,7 +203,7 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
 
 
 def _confirmed(own: Belongings, asked: Sequence[str], unit: str, others: Found) -> Belongings:
-    """Refuse the places that a user has chosen, if they would replace files of others on another node."""
+    """Refuse the places that a user has chosen, unless each other node confirms that they are that user's there."""
     places, refused = [], list(own.refused)
     for place in own.places:
         closed = [
@@ -208,7 +213,7 @@ def _confirmed(own: Belongings, asked: Sequence[str], unit: str, others: Found) 
             or {*place.chosen_by}.isdisjoint(writers.get(place.path, place.chosen_by))
         ]
         if closed and place.chosen_by and place.path in asked:
-            refused.append(replace(place, why=f"{place.why}; this concerns the files on {' and '.join(closed)}"))
+            refused.append(replace(place, why=f"{place.why}; not confirmed by {' and '.join(closed)}"))
         else:
             places.append(place)
     return replace(own, places=places, refused=refused)
@@ -230,6 +235,11 @@ def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[st
     ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
     facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
     facts += _refused(here, proposed)
+    facts += (
+        f"{unit} has more places than one search names. Repeat the command afterwards, or name their common folder."
+        for unit, each in here.items()
+        if each.has_more
+    )
     left = [*_by_hand(here), *_differences(found, proposed.folders.added)]
     if ports and not has_address:
         left.append(
@@ -323,9 +333,17 @@ def _followed(cib: _Element) -> list[str]:
     return [each.value for each in claimed if each.kind in (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)]
 
 
-def _ask(target: Target, node: str, units: Sequence[str], followed: Sequence[str]) -> dict[str, Belongings]:
+def _ask(
+    target: Target, node: str, units: Sequence[str], followed: Sequence[str], foreign: Sequence[str] = ()
+) -> dict[str, Belongings]:
     lists = {"units": "\n".join(units), "followed": "\n".join(followed)}
-    answer = nodes.call(target, "application.discover", node, step="discover", **lists)
+    discover = partial(nodes.call, target, "application.discover", node, step="discover", **lists)
+    try:
+        answer = discover(foreign="\n".join(foreign)) if foreign else discover()
+    except ApiError as error:
+        if error.code != errors.BAD_REQUEST:  # A member of 0.5.0 does not know the parameter.
+            raise
+        answer = discover()
     return {unit: Belongings.of(answer[unit]) for unit in units}
 
 

@@ -52,7 +52,7 @@ def of_application(call: Call) -> Values:
 
 
 def of_discovery(call: Call) -> Values:
-    return _with_units(lists(call, "units", "followed"))
+    return _with_units(lists(call, "units", "followed", "foreign"))
 
 
 def _with_units(order: Values) -> Values:

@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+import tempfile
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +16,10 @@ CONN=Zx81kq0PwL
 URL=postgres://app:in-the-url@db1/shop
 PRIVATE_KEY='first line
 second line'
+SIGNING=Correcthorsebattery
+AWS_SK=/k3J/9dLq0PzXw81
+DSN=https://0a1b2c3d4e@errors/1
+HOME=https://shop2.example/A
 PORT=80801234
 MODE=production
 DATA=/srv/shop2/data
@@ -26,10 +32,15 @@ def unit(folder, mode=0o600):
     return {"EnvironmentFiles": f"{folder}/*.env (ignore_errors=no)", "Environment": '"SECRET=in the unit" A=b'}
 
 
-@pytest.mark.parametrize(("mode", "more"), [(0o640, {"Zx81kq0PwL"}), (0o644, set())])
-def test_a_value_is_secret_by_its_name_or_as_a_key_in_a_closed_file(tmp_path, mode, more):
+@pytest.mark.parametrize(
+    ("folder_mode", "mode", "is_closed"), [(0o755, 0o640, True), (0o700, 0o644, True), (0o755, 0o644, False)]
+)
+def test_a_value_is_secret_by_its_name_or_as_a_key_in_a_closed_file(folder_mode, mode, is_closed):
     named = {"correct horse", 'tok"en 99', "in-the-url", "first line", "second line", "in the unit"}
-    assert variables.find_secrets(unit(tmp_path, mode)) == named | more
+    keys = {"Zx81kq0PwL", "Correcthorsebattery", "/k3J/9dLq0PzXw81", "0a1b2c3d4e"}
+    with tempfile.TemporaryDirectory(dir="/tmp") as name:
+        Path(name).chmod(folder_mode)
+        assert variables.find_secrets(unit(Path(name), mode)) == named | (keys if is_closed else set())
 
 
 def machine(folder, output, code=0):

@@ -93,3 +93,9 @@ def test_the_watchdog_and_the_tie_breaker_are_set(seed):
     expected["watchdog"]["timeout_ms"] = 20000
     assert tomllib.loads(changed) == expected
     assert_comments_stay(text, changed, changed=("node 3",))
+
+
+@pytest.mark.parametrize("separator", ["\u2028", "\x85"])
+def test_only_a_line_feed_ends_a_comment(separator):
+    comment = f"# one{separator}two\n"
+    assert comment in with_table(comment + written(0), WATCHDOG, {"timeout_ms": 20000})

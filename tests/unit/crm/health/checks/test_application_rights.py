@@ -14,6 +14,8 @@ from agents.checks.problem import Unmet
 from agents.services.units import checks, inspection, state_folders
 from agents.services.units.facts import Unit
 from agents.services.units.rights import Rights
+from crm.cib import xml
+from crm.health.checks.required_checks import foreign_places
 
 USER, OTHER, GROUP = 40_001, 40_002, 40_003
 pytestmark = pytest.mark.needs("root")
@@ -41,9 +43,10 @@ def top(monkeypatch):
         yield Path(name)
 
 
-def look(top, followed=("own",), **properties):
+def look(top, followed=("own",), foreign=(), **properties):
     paths = [str(top / each) for each in followed]
-    state = state_folders.State(application(paths, **{"User": str(USER), **properties}), paths)
+    others = [str(top / each) for each in foreign]
+    state = state_folders.State(application(paths, **{"User": str(USER), **properties}), paths, others)
     return [[os.path.relpath(each.path, top) for each in found] for found in (state.places(), state.refused.values())]
 
 
@@ -112,3 +115,60 @@ def test_a_service_that_copies_such_a_place_already_gets_a_finding(top, monkeypa
     given = {"unit": "shop.service", "provided": [], "cloned": False, "timeouts_s": {}, "listens": []}
     found = checks.unit(Check(Topic.UNIT, "shop", {**given, "mirrored": [f"{top}/own", f"{top}/{mirrored}"]}))
     assert [(each.code, each.path) for each in found.obstacles] == [(Unmet.NO_RIGHT, f"{top}/books")] * warns
+
+
+def test_a_link_in_the_folder_of_another_service_is_not_this_one_s(top):
+    link(top / "own/mine", folder(top / "books", USER))
+    link(folder(top / "theirs", OTHER) / "new", folder(top / "more", OTHER), OTHER)
+    assert look(top, ("own", "theirs"), foreign=("theirs",)) == [["books"], []]
+
+
+def test_the_own_folders_behind_a_link_count_at_any_depth(top):
+    link(top / "own/big", folder(top / "big"), owner=0)
+    folder(folder(top / "big/a") / "uploads", USER)
+    assert look(top) == [["big/a/uploads"], ["big"]]
+
+
+@pytest.mark.parametrize(("owner", "is_told"), [(USER, True), (0, False)])
+def test_a_named_folder_of_others_is_told_if_the_user_has_files_there(top, owner, is_told):
+    os.chown(folder(top / "drop", mode=0o1777) / "file", owner, 0)
+    os.chown(made(top / "shop.conf", f"spool = {top}/drop"), USER, 0)
+    state = state_folders.State(application([], User=str(USER), ExecStart=command(f"/opt/a {top}/shop.conf")), [])
+    assert not state.places()
+    assert state.refused[f"{top}/drop"].written is is_told
+
+
+def test_a_stopped_dynamic_user_has_the_groups_of_its_unit(top):
+    link(top / "own/media", folder(top / "media", mode=0o2775, group=GROUP))
+    assert look(top, User="", SupplementaryGroups=str(GROUP)) == [["media"], []]
+
+
+def test_an_empty_folder_of_root_has_not_the_application_among_its_writers(top):
+    (top / "hooks").mkdir(0o700)
+    state = state_folders.State(application([], User=str(USER)), [f"{top}/hooks", f"{top}/missing"])
+    assert state.writers() == {f"{top}/hooks": ["root"]}
+
+
+def test_a_search_that_leaves_places_out_says_so(top):
+    for number in range(state_folders.MAX_PLACES + 1):
+        link(top / f"own/{number}", folder(top / f"tenant{number}", USER))
+    state = state_folders.State(application([f"{top}/own"], User=str(USER)), [f"{top}/own"])
+    assert len(state.places()) == state_folders.MAX_PLACES
+    assert state.has_more
+
+
+def test_the_mirror_of_another_service_is_foreign():
+    cib = xml.parse(
+        "<cib><configuration><resources>"
+        + "".join(
+            f'<primitive id="{name}" class="systemd" type="{name}"/><clone id="{name}-mirror">'
+            f'<primitive id="{name}-folders" class="ocf" provider="vigil" type="Folders">'
+            f'<instance_attributes id="{name}-a"><nvpair id="{name}-p" name="paths" value="/srv/{name}"/>'
+            "</instance_attributes></primitive></clone>"
+            for name in ("shop", "wiki")
+        )
+        + '</resources><constraints><rsc_colocation id="c" rsc="shop" with-rsc="shop-mirror" score="INFINITY"/>'
+        "</constraints></configuration><status/></cib>"
+    )
+    assert foreign_places(cib, "n1", ["shop"]) == ["/srv/wiki"]
+    assert foreign_places(cib, "n1", []) == ["/srv/shop", "/srv/wiki"]

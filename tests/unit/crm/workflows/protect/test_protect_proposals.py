@@ -157,3 +157,14 @@ def test_a_place_that_the_application_has_chosen_replaces_no_files_of_others_on_
     found = proposal.propose(nodes, nodes.edit.root, ProtectRequest.of(["shop"], IP))
     assert found.wish.folders.added == ("/srv/a",) * is_proposed
     assert any("/srv/a is left out" in each and "n1" in each for each in found.facts) is not is_proposed
+
+
+def test_a_node_that_is_off_confirms_no_place_that_the_application_has_chosen():
+    nodes, chosen = Discovering(), Place("/srv/a", "a link leads there", firm=True, chosen_by=["shop"])
+    nodes.of = lambda *_: Belongings([chosen, Place("/srv/b", "it is declared", firm=True)], running=True, writers={})
+    cib = nodes.edit.root
+    for each in cib.iterfind("status/node_state[@uname='n1']"):
+        each.getparent().remove(each)
+    found = proposal.propose(nodes, cib, ProtectRequest.of(["shop"], IP))
+    assert found.wish.folders.added == ("/srv/b",)
+    assert any("/srv/a is left out" in each and "not confirmed by n1" in each for each in found.facts)
