@@ -95,6 +95,8 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
 def _without_right(state: State, followed: Sequence[str]) -> Iterator[HostProblem]:
     """Yield the places that follow, although the application has chosen them without the right to write there."""
     for place in (state.refused[each] for each in followed if each in state.refused):
+        if state.is_for_another_unit(place):
+            continue
         users = " and ".join(place.chosen_by)
         cause = f"the cluster copies {place.path} and {place.why}, but the user {users} may not write there"
         remedy = "unless you have chosen this folder yourself, take it out with --no-folder. See"

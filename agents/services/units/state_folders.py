@@ -107,6 +107,13 @@ class State:
             for each in filter(os.path.lexists, local)
         }
 
+    def is_for_another_unit(self, refused: Place) -> bool:
+        """Return whether only another unit can judge a place. Its user may have a group from that unit."""
+        with suppress(OSError):
+            is_shared = os.lstat(refused.path).st_mode & stat.S_IWGRP
+            return bool(is_shared) and {*refused.chosen_by}.isdisjoint(map(name_of, self.accounts))
+        return False
+
     def with_host_name(self) -> list[str]:
         """Return the open paths that have the name of this host. Old folders and the names of mails do not count."""
         host, found = socket.gethostname().partition(".")[0], set[str]()

@@ -172,3 +172,13 @@ def test_the_mirror_of_another_service_is_foreign():
     )
     assert foreign_places(cib, "n1", ["shop"]) == ["/srv/wiki"]
     assert foreign_places(cib, "n1", []) == ["/srv/shop", "/srv/wiki"]
+
+
+@pytest.mark.parametrize(
+    ("owner", "mode", "expected"), [(OTHER, 0o775, True), (OTHER, 0o755, False), (USER, 0o775, False)]
+)
+def test_a_unit_does_not_judge_the_groups_of_another_unit(top, owner, mode, expected):
+    link(top / "own/media", folder(top / "media", mode=mode, group=GROUP), owner)
+    state = state_folders.State(application([f"{top}/own"], User=str(USER)), [f"{top}/own"])
+    assert not state.places()
+    assert state.is_for_another_unit(state.refused[f"{top}/media"]) is expected
