@@ -78,6 +78,8 @@ class _Site:
         claimed = (each for part in parts for each in part.claims)
         self._provided = sorted({form.format(each.value) for each in claimed for form in _PROVIDED.get(each.kind, ())})
         self._mirrored = sorted({each for part in parts for each in part.claimed(Kind.MIRRORED_FOLDER)})
+        kinds = (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)
+        self._followed = [(place, part.top) for part in parts for place in part.claimed(*kinds)]
         self._beside: dict[str, set[str]] = {name: set() for name in self.services}
         top_of = {part.id: part.top for part in parts} | {name: name for name in self.services}
         for each in document.iterfind("configuration/constraints/rsc_colocation"):
@@ -162,13 +164,8 @@ class _Site:
 
     def foreign_to(self, tops: Collection[str]) -> list[str]:
         near = {*tops, *(each for top in tops for each in self._beside.get(top, ()))}
-        places = {
-            place: part.top
-            for top in sorted(self.services, key=near.__contains__)
-            for part in self.services[top]
-            for place in part.claimed(Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)
-        }
-        return sorted(place for place, top in places.items() if top not in near)
+        own = {place for place, top in self._followed if top in near}
+        return sorted({place for place, _ in self._followed} - own)
 
     def _provided_for(self, part: _Part) -> list[str]:
         """Return the places where other resources may bring files. An agent without claims can do that anywhere."""
