@@ -20,7 +20,7 @@ Tables = MutableMapping[str, Any]
 
 
 def parse(text: str) -> tomlkit.TOMLDocument:
-    return tomlkit.parse(_gathered(text))
+    return tomlkit.parse(_gathered(text.replace("\r\n", "\n")))  # New lines would end otherwise than the old ones.
 
 
 def dump(document: tomlkit.TOMLDocument) -> str:

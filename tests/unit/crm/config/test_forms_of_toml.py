@@ -99,3 +99,8 @@ def test_the_watchdog_and_the_tie_breaker_are_set(seed):
 def test_only_a_line_feed_ends_a_comment(separator):
     comment = f"# one{separator}two\n"
     assert comment in with_table(comment + written(0), WATCHDOG, {"timeout_ms": 20000})
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_file_from_windows_is_edited_like_a_clean_one(seed):
+    assert edit(written(seed).replace("\n", "\r\n"), Remove("n3")) == edit(written(seed), Remove("n3"))
