@@ -46,7 +46,10 @@ def serve_alone(order: Order) -> None:
     # A copy with changes of its own has parted earlier. A repeated call must keep that point.
     if not state.is_primary and not (found := _read_disk(volume)).may_be_source:
         _note(volume, fork=asdict(found))
-    if state.disk != "UpToDate" and not (state.disk == "Consistent" and _promote_unfenced(volume)):
+    if state.disk == "UpToDate":
+        with suppress(StepError):  # A call that was killed may have left the fencing off. DRBD 9 refuses the option.
+            _set_fencing(volume, FENCING)
+    elif not (state.disk == "Consistent" and _promote_unfenced(volume)):
         run("drbdadm", "primary", "--force", volume.resource)
         run("drbdadm", "secondary", volume.resource)  # The cluster promotes it.
 
@@ -58,15 +61,19 @@ def _promote_unfenced(volume: Volume) -> bool:
     Without force it asks the handler, which refuses a disk that is not up to date.
     """
     try:
-        run("drbdadm", "disk-options", "--fencing=dont-care", volume.resource)
+        _set_fencing(volume, "dont-care")
     except StepError:
         return False
     try:
         run("drbdadm", "primary", volume.resource)
         run("drbdadm", "secondary", volume.resource)
     finally:
-        run("drbdadm", "disk-options", f"--fencing={FENCING}", volume.resource)
+        _set_fencing(volume, FENCING)
     return True
+
+
+def _set_fencing(volume: Volume, policy: str) -> None:
+    run("drbdadm", "disk-options", f"--fencing={policy}", volume.resource)
 
 
 def _look(volume: Volume, _: Job) -> Job:
