@@ -30,6 +30,7 @@ FLUSH_EACH: Final = 50
 """For more files than this, one flush of the whole file system is faster."""
 MAX_GROWN_BYTES: Final = 1 << 20
 """The bin does not keep a larger file that has only grown, or has only got other rights."""
+_AT_FDCWD, _NO_REPLACE = -100, 1
 
 
 class Placer:
@@ -92,8 +93,10 @@ class Placer:
                 entry = entries[old]
                 try:
                     with self._changing(old) as former, self._changing(entry.name) as path:
-                        os.rename(former, path)
-                        if found := tree.entry_at(path, entry.name):
+                        # A program such as logrotate may have given either name to another file since the look.
+                        rename_to_free(former, path)
+                        found = tree.entry_at(path, entry.name)
+                        if found and local_edits.identity(found.stamp) == local_edits.identity(row.stamp):
                             placed[entry.name] = self._row(found, tick, entry.version)
                 except OSError:
                     if tree.look(old):
@@ -219,6 +222,20 @@ class Placer:
             if name not in self._copy.scope.roots:
                 with suppress(PermissionError):  # The folder is locked.
                     os.utime(parent_of(path), ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+def rename_to_free(old: str, new: str) -> None:
+    """Rename a file or a folder. Raise FileExistsError if the new name is taken."""
+    try:
+        by_library("renameat2", _AT_FDCWD, os.fsencode(old), _AT_FDCWD, os.fsencode(new), _NO_REPLACE)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOSYS):  # ZFS has this flag only since 2.2.
+            raise
+        if os.path.isdir(old) and not os.path.islink(old):
+            os.rename(old, new)  # That can only replace an empty folder.
+        else:
+            os.link(old, new, follow_symlinks=False)
+            os.unlink(old)
 
 
 def set_time(entry: Entry) -> None:

@@ -11,7 +11,6 @@ before it gets its name.
 
 from __future__ import annotations
 
-import errno
 import fcntl
 import os
 import shutil
@@ -25,6 +24,7 @@ from agents.common.linux import xattrs
 from agents.common.linux.syscalls import by_library
 from agents.common.process import programs
 from agents.storage.mirror import embedded_databases, kept_files, trash, tree
+from agents.storage.mirror.file_writer import rename_to_free
 from agents.storage.mirror.kept_files import Item, Selection
 from agents.storage.mirror.scope import Scope, order_of, parent_of
 from agents.storage.mirror.transfer import rsync
@@ -36,7 +36,6 @@ MAX_NAMED: Final = 20
 """So many of the files that were left out are named."""
 RESTORED, SAME, EXISTS, OUTSIDE, FAILED = "restored", "same", "exists", "outside", "failed"
 _STAGE: Final = "restoring"
-_AT_FDCWD, _NO_REPLACE = -100, 1
 
 
 class Giver(Protocol):
@@ -210,7 +209,7 @@ class Restorer:
                 os.rename(new, path)
             else:
                 try:
-                    _rename_to_free(new, path)
+                    rename_to_free(new, path)
                 except FileExistsError:
                     return EXISTS
         return RESTORED
@@ -233,7 +232,7 @@ class Restorer:
             else:
                 self._guess_rights(item, new, stage)
             with suppress(FileExistsError):
-                _rename_to_free(new, path)
+                rename_to_free(new, path)
 
     def _guess_rights(self, item: Item, folder: str, stage: str) -> None:
         """Give a folder to the owner of its first file, and open it to those who may read that file."""
@@ -293,19 +292,6 @@ def _is_same(present: tree.Entry, fresh: tree.Entry, stage: str) -> bool:
         return present.kind == tree.FOLDER or present.traits == fresh.traits
     own = tree.checksum(present.name, present.size)
     return bool(own) and own == tree.checksum(fresh.name, fresh.size, stage)
-
-
-def _rename_to_free(old: str, new: str) -> None:
-    """Rename a file or a folder. Raise FileExistsError if the new name is taken."""
-    try:
-        by_library("renameat2", _AT_FDCWD, os.fsencode(old), _AT_FDCWD, os.fsencode(new), _NO_REPLACE)
-    except OSError as error:
-        if error.errno not in (errno.EINVAL, errno.ENOSYS):  # ZFS has this flag only since 2.2.
-            raise
-        if os.path.isdir(old) and not os.path.islink(old):
-            os.rename(old, new)  # That can only replace an empty folder.
-        else:
-            os.link(old, new, follow_symlinks=False)
 
 
 def _make_empty(folder: str) -> None:

@@ -110,6 +110,24 @@ def test_all_names_of_a_hard_link_go_to_the_bin(source: LocalCopy, shop: Path) -
     assert len(list(source.home.glob("deleted/**/link*"))) == len(names) and not (source.home / "aside").exists()
 
 
+@pytest.mark.parametrize(("rotated", "expected"), [("rotated", "newer"), ("new", "first")])
+def test_a_rename_does_not_count_if_another_program_has_renamed_meanwhile(source, shop, monkeypatch, rotated, expected):
+    old, new = shop / "log", shop / "new"
+    old.write_text("first")
+    source.resign()
+    offered, received = tree.look(str(old))._replace(name=str(new)), source.received
+
+    def rotate_once(rows):
+        monkeypatch.undo()
+        received(rows)
+        old.rename(shop / rotated)
+        old.write_text("newer")
+
+    monkeypatch.setattr(source, "received", rotate_once)
+    assert not Placer(source, "later", source.notes.history).move({str(old): offered}, 1)
+    assert new.read_text() == expected and source.ledger.row(str(new)) is None
+
+
 def test_links_that_lead_out_are_checked_on_the_spare(shop: Path) -> None:
     (shop.parent / "second").symlink_to("/")
     ends = {"file": "/etc/passwd", "twice": "../second/etc", "inner": "3", "none": "/no/such", "loop": "../loop"}
