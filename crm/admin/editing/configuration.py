@@ -464,6 +464,7 @@ class Configuration:
         references.follow_in_moves(self.root, old, new)
         references.follow_in_permissions(self.root, old, new)
         named_resources.follow(self.root, old, new)
+        named_resources.follow_in_drbd_bans(self.root, old, new)
         named_resources.follow_in_rules(self.root, item.element, old)
         return list(named_resources.left_behind(self.root, item.element, old))
 

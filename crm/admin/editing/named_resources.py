@@ -73,6 +73,16 @@ def follow_in_rules(root: etree._Element, renamed: etree._Element, old: str) -> 
                 element.set(key, new)
 
 
+def follow_in_drbd_bans(root: etree._Element, old: str, new: str) -> None:
+    """Let DRBD's handler find its ban of a renamed clone. It looks for ids that end with that of the clone."""
+    from crm.policy.replicas import drbd_bans
+
+    bans = (each for each in drbd_bans.constraints_in(root) if each.get("rsc") == new)
+    for element in (each for ban in bans if not drbd_bans.is_doubt(ban.get("id", "")) for each in ban.iter("*")):
+        if (identity := element.get("id", "")).endswith(f"-{old}"):
+            element.set("id", identity.removesuffix(old) + new)
+
+
 def _attributes(root: etree._Element, renamed: etree._Element, old: str) -> dict[str, str]:
     """Return the new names of a renamed resource's node attributes, by their old ones."""
     if renamed.tag != "primitive":
@@ -86,7 +96,6 @@ def _attributes(root: etree._Element, renamed: etree._Element, old: str) -> dict
 def left_behind(root: etree._Element, renamed: etree._Element, old: str) -> Iterator[str]:
     """Yield what may still mean a renamed resource by its old id. Only a person can tell."""
     from crm.policy.constraints.location import matches
-    from crm.policy.replicas import drbd_bans
 
     if renamed.tag not in RESOURCE_TAGS:
         return
@@ -106,10 +115,6 @@ def left_behind(root: etree._Element, renamed: etree._Element, old: str) -> Iter
             yield f"the pattern of location {location.get('id')} matches {old}, but not {new}"
         if location.get("node") == old and claims.uses(settings, renamed, known_agents.REMOTE):
             yield f"location {location.get('id')} still has the node {old}"
-    for ban in drbd_bans.constraints_in(root):
-        # DRBD's handler finds its constraint by an id that ends with that of the clone.
-        if ban.get("rsc") == new and (identity := ban.get("id", "")).endswith(f"-{old}"):
-            yield f"DRBD will no longer find its ban {identity}. Delete that yourself, but only after the resync"
     attributes = _attributes(root, renamed, old)
     for node in root.iterfind("configuration/nodes/node"):
         for name in sorted(attributes.keys() & settings.all_own(node, PARAMETERS).keys()):

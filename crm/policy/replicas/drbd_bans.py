@@ -41,7 +41,7 @@ class DrbdBan:
 
     @property
     def is_doubt(self) -> bool:
-        return self.id.startswith(_DOUBT)
+        return is_doubt(self.id)
 
     @property
     def state(self) -> str:
@@ -56,6 +56,10 @@ class DrbdBan:
             return f"{', '.join(self.banned)} may not serve yet, because it {self.state}. {cause}"
         lack = "lacks" if len(self.banned) == 1 else "lack"
         return f"DRBD has set {self.id} because {', '.join(self.banned)} {lack} writes that {self.holders} has"
+
+
+def is_doubt(identity: str) -> bool:
+    return identity.startswith(_DOUBT)
 
 
 def doubt_id(volume: str, node: str) -> str:

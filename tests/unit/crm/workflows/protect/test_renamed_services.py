@@ -106,12 +106,13 @@ def test_a_rename_names_what_it_cannot_judge():
     ]
 
 
-def test_a_rename_names_the_ban_that_drbd_can_no_longer_end():
+def test_the_ban_of_drbd_gets_the_id_that_its_handler_looks_for_after_a_rename():
     ban = "drbd-fence-by-handler-r0-disks"
     text = f"primitive d ocf:linbit:drbd\nms disks d\nlocation {ban} disks rule $role=Promoted -inf: #uname ne n1"
     edit = Nodes(text).edit
     assert edit.rename("d", "disk") == []
-    assert [ban in each for each in edit.rename("disks", "data")] == [True]
+    assert edit.find(ban) is not None and edit.rename("disks", "data") == []
+    assert edit.find("drbd-fence-by-handler-r0-data").element.get("rsc") == "data"
 
 
 def test_permissions_moves_and_bans_follow_a_rename():
