@@ -32,6 +32,8 @@ class Kind(StrEnum):
     """A node is taken away that alone can fence another one."""
     NO_RESTART = "no-restart"
     """A restart would only stop the resource."""
+    NO_MOVE = "no-move"
+    """The named resource cannot go to the named node, and stays where it is."""
     UNRECOVERED = "unrecovered"
     """A failed service would not be recovered."""
     UNPROTECTED = "unprotected"
@@ -130,6 +132,7 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     Kind.STRANDED:        (_A,   _R,   _A,   _,    _W,    _R),
     Kind.FENCING:         (_A,   _R,   _A,   _,    _W,    _R),
     Kind.NO_RESTART:      (_A,   _R,   _R,   _R,   _R,    _R),
+    Kind.NO_MOVE:         (_A,   _R,   _,    _,    _R,    _R),
     Kind.UNRECOVERED:     (_A,   _R,   _,    _,    _W,    _R),
     Kind.UNPROTECTED:     (_A,   _W,   _,    _,    _W,    _W),
     Kind.NO_NODE:         (_A,   _W,   _A,   _,    _W,    _W),

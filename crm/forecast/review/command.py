@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.command import Command, Departure, Stage
 from crm.admin.commands.costs import EVERYTHING, PROBLEMS, Cost, Kind, Problem, Refused
+from crm.admin.commands.goals import Goal, Want
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import lifecycle
 from crm.admin.verbs.documents import DocumentTarget
@@ -26,7 +27,7 @@ from crm.admin.verbs.replicas import catching_up, data_loss
 from crm.admin.verbs.target import read
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
-from crm.forecast.review import departure, node_removal, problems
+from crm.forecast.review import departure, node_removal, problems, stays
 from crm.forecast.review import plan as planning
 from crm.forecast.review.plan import Plan, Step
 from crm.forecast.review.unmonitored import MAX_NAMED
@@ -37,7 +38,6 @@ from crm.policy.values import truthy
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.admin.commands.goals import Goal
     from crm.admin.verbs.target import Target
 
 _OF_SETTINGS: Final = frozenset((Kind.TWO_WRITERS, Kind.UNRECOVERED, Kind.UNPROTECTED))
@@ -119,6 +119,7 @@ class Review:
             *(self._of_new_primary if Kind.STRANDED in kinds else ()),
             *(self._of_plan() if kinds & _OF_PLAN else ()),
             *(Cost(Kind.NO_NODE, each) for each in (self.failing_moves if kinds & {Kind.NO_NODE} else ())),
+            *(Cost(Kind.NO_MOVE, each) for each in (self.impossible_moves if Kind.NO_MOVE in kinds else ())),
             *(self._of_data if self.data_loss in kinds else ()),
             *(self._of_last_standby if kinds & {Kind.STRANDED, Kind.OTHERS_DOWN} else ()),
             *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
@@ -144,6 +145,15 @@ class Review:
             for each in Results(state_in(self.before), about).found()
             if each.bars_takeover and (each.check.subject, each.check.node) in starts
         )
+
+    @cached_property
+    def impossible_moves(self) -> tuple[str, ...]:
+        """Sentences about a running service that stays where it is, although the command moves it."""
+        is_move = self.command is not None and self.command.relocates and not self.command.waits
+        if not is_move or self.plan is None or self.plan.steps:
+            return ()
+        wanted = (goal for goal in self.goals if goal.want is Want.ON_NODE)
+        return tuple(filter(None, (stays.why(self.after, goal) for goal in wanted)))
 
     def refuse(self, kinds: frozenset[Kind]) -> None:
         """Raise `Refused` if there is a problem or a cost of these kinds."""
