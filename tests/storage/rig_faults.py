@@ -39,6 +39,11 @@ def bring_back(rig: Rig, node: str) -> None:
     settle(rig, other(node))
 
 
+def boot_alone(rig: Rig, node: str) -> None:
+    rig.boot(node)
+    rig.wait(node, "test -S /run/vigil/crm.sock && crm --preview cluster serve-alone")
+
+
 def assert_kept(rig: Rig, node: str, file: str, writes: Sequence[recording.Write]) -> None:
     so_far = recording.acknowledged(writes)
     assert so_far and not recording.lost(so_far, rig.run(node, f"cat {file}").split())
@@ -59,3 +64,7 @@ def snapshot_disk(rig: Rig, node: str) -> None:
 def revert_disk(rig: Rig, node: str) -> None:
     assert node not in rig.running()
     call("cp", "--sparse=always", rig.folder / f"{node}.snapshot", rig.folder / f"{node}.disk")
+
+
+def hang_disk(rig: Rig, node: str) -> None:
+    rig.run(node, "dmsetup suspend --nolockfs --noflush /dev/own/vigil-rows-*")

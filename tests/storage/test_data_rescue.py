@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import pytest
 from rig import NODES, Rig, until
 from rig_client import Client, writing
-from rig_faults import bring_back, cut_power, other, revert_disk, snapshot_disk
+from rig_faults import boot_alone, bring_back, cut_power, hang_disk, other, revert_disk, snapshot_disk
 from rig_stages import MARKS, booted, clustered, joined, machines
-from volume_service import SMALL, assert_whole, await_copy, installed, on_lvm
+from volume_service import SMALL, assert_whole, await_copy, impatient, installed, on_lvm
 
 from agents.storage.drbd import settings
 from agents.storage.drbd.facts import Volume
@@ -23,13 +23,6 @@ top=$(basename /run/vigil-volumes/mounts/rows/data-*); device=$(findmnt -vno SOU
 block=$(debugfs -R "blocks /$top/old" $device 2> /dev/null)
 fsfreeze -f .; dd if=/dev/urandom of=$device bs=4k seek=$((block)) count=1 oflag=direct status=none; fsfreeze -u .
 echo 3 > /proc/sys/vm/drop_caches; ls old || true"""
-
-
-def impatient(rig: Rig) -> None:
-    """A node that boots alone listens only briefly, and the service survives a write that fails."""
-    rig.each("sed -i 's/^initdead_ms.*/initdead_ms = 20000/' /etc/vigil/vigil.toml")
-    rig.each("sed -i 's/except (ConnectionError, TimeoutError)/except OSError/' /usr/sbin/rows && sync")
-    rig.run("n1", "systemctl restart rows")
 
 
 @pytest.fixture(scope="module")
@@ -61,11 +54,6 @@ def told(rig: Rig, node: str) -> str:
 def boot_both(rig: Rig) -> None:
     rig.boot(*NODES)
     joined(rig)
-
-
-def boot_alone(rig: Rig, node: str) -> None:
-    rig.boot(node)
-    rig.wait(node, "test -S /run/vigil/crm.sock && crm --preview cluster serve-alone")
 
 
 def test_an_ordinary_reboot_costs_no_comparison(pair) -> None:
@@ -147,7 +135,7 @@ def test_a_node_with_later_writes_keeps_them_when_it_returns_to_a_lone_survivor(
 def test_the_service_leaves_a_hanging_disk_but_not_that_of_the_spare(pair) -> None:
     rig, client, home, spare = pair
     before = rig.fencings()
-    rig.run(spare, "dmsetup suspend --nolockfs --noflush /dev/own/vigil-rows-*")
+    hang_disk(rig, spare)
     rig.wait(home, f"crm status | grep '{spare}.*/dev/own/vigil-rows'")
     assert client.server() == home
     assert rig.fencings() == before
@@ -155,7 +143,7 @@ def test_the_service_leaves_a_hanging_disk_but_not_that_of_the_spare(pair) -> No
     rig.wait(home, "crm --force data repair rows")
     await_copy(rig, home)
 
-    rig.run(home, "dmsetup suspend --nolockfs --noflush /dev/own/vigil-rows-*")
+    hang_disk(rig, home)
     until(lambda: rig.fencings() == [*before, f"off {home}"], f"{home} is fenced")
     assert client.server() == spare
     bring_back(rig, home)

@@ -4,23 +4,26 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Iterator
+import os
+from collections.abc import Callable, Iterator, Sequence
 
-from rig import Rig, until
+from rig import DISK_BYTES, NODES, Rig, until
 from rig_client import Client, writing
 from rig_recipes import ADDRESS
-from rig_stages import booted, clustered, machines, settle
+from rig_stages import KEPT, booted, clustered, machines, settle
 
 PROTECT = f"crm --force protect rows --ip {ADDRESS} --data /srv/data --data '/srv/more files'"
 SMALL = f"{PROTECT} --data-size 100M"
 UNPROTECT = "crm --force unprotect rows"
 PATIENT = r"sed -i 's/^\tnet {$/\tnet { ping-timeout 80;/' /etc/drbd.d/global_common.conf"
 """A machine on a busy host can miss DRBD's half second."""
-INSTALL = f"""set -e
+_PROGRAM = f"""set -e
 {PATIENT}
 echo "rows:x:150${{HOSTNAME#n}}:160${{HOSTNAME#n}}::/:/bin/false" >> /etc/passwd
 echo "rows:x:160${{HOSTNAME#n}}:" >> /etc/group
 printf 'User=rows\\nWorkingDirectory=/srv/data\\n[Install]\\nWantedBy=multi-user.target\\n' >> /etc/systemd/system/rows.service
+"""
+INSTALL = f"""{_PROGRAM}
 if [ $HOSTNAME = n1 ]; then
     install -d -m 700 -o rows -g rows /srv/data '/srv/more files'
     head -c 300000 /dev/urandom | tee '/srv/more files/old' | md5sum > /srv/data/sum
@@ -28,14 +31,35 @@ if [ $HOSTNAME = n1 ]; then
 fi
 sync
 """
+_GOES_ON = "sed -i 's/except (ConnectionError, TimeoutError)/except OSError/' /usr/sbin/rows && sync"
 
 
 def installed(rig: Rig) -> None:
     rig.each(INSTALL, nodes=rig.running())
 
 
-def on_lvm(rig: Rig) -> None:
-    rig.each("modprobe dm-mod && echo dm-mod > /etc/modules-load.d/dm.conf && vgcreate -q own /dev/vdb && sync")
+def on_lvm(rig: Rig, nodes: Sequence[str] = NODES) -> None:
+    line = "modprobe dm-mod && echo dm-mod > /etc/modules-load.d/dm.conf && vgcreate -q own /dev/vdb && sync"
+    rig.each(line, nodes=nodes)
+
+
+def impatient(rig: Rig) -> None:
+    """A node that boots alone listens only briefly, and the service survives a write that fails."""
+    rig.each("sed -i 's/^initdead_ms.*/initdead_ms = 20000/' /etc/vigil/vigil.toml")
+    rig.each(_GOES_ON)
+    rig.run("n1", "systemctl restart rows")
+
+
+def new_machine(rig: Rig, node: str) -> None:
+    """Replace a machine by one that has only the packages and the service's program."""
+    rig.off(node)
+    rig.system_disk(node).unlink()
+    (own := rig.folder / f"{node}.disk").write_bytes(b"")
+    os.truncate(own, DISK_BYTES)
+    rig.boot(node)
+    if KEPT:
+        rig.push()
+    rig.run(node, _PROGRAM + _GOES_ON)
 
 
 def protected(rig: Rig) -> None:

@@ -12,7 +12,19 @@ from typing import Any, Final
 from agents.checks.step_program import serve
 from agents.common.linux import durable
 from agents.runner.host import StepError, run
-from agents.storage.drbd import arrival, content, disks, host, jobs, maintenance, mounts, ports, records, settings
+from agents.storage.drbd import (
+    arrival,
+    content,
+    disks,
+    host,
+    jobs,
+    lost_file,
+    maintenance,
+    mounts,
+    ports,
+    records,
+    settings,
+)
 from agents.storage.drbd.facts import Order
 
 Answer = Mapping[str, Any] | None
@@ -77,7 +89,6 @@ def _reach(order: Order) -> Answer:
 
 
 _LOOKS: Final[Mapping[str, Callable[[Order], Answer]]] = {
-    "inspect": lambda order: asdict(host.inspect(order)),
     "listen": lambda order: ports.listen(order.addresses, order.port),
     "reach": _reach,
     "hang_up": lambda order: ports.hang_up(order.addresses, order.port),
@@ -85,7 +96,7 @@ _LOOKS: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "progress": lambda order: asdict(jobs.progress(order.name)),
 }
 _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
-    "cancel": lambda _: None,
+    "cancel": lost_file.drop_unfinished,
     "join": lambda order: disks.join(records.need(order.name).volume),
     "format": lambda order: disks.make_file_system(records.need(order.name).volume),
     "guard": _guard,
@@ -107,6 +118,7 @@ _JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
     "grow": maintenance.grow,
     "compare": maintenance.compare,
     "fsck": maintenance.repair_file_system,
+    "save_file": lost_file.save,
     "copy_in": partial(content.copy_in, last=False),
     "finish_in": partial(content.copy_in, last=True),
     "copy_out": partial(content.copy_out, last=False),
@@ -116,6 +128,8 @@ _JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
 
 def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
     order = Order.of(job["order"])
+    if step == "inspect":
+        return asdict(host.inspect(order, job["commands"]))
     if step in _LOOKS:
         return _LOOKS[step](order) or {}
     if step in _JOBS:

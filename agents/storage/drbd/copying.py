@@ -10,8 +10,10 @@ only files whose ctime is older than that flush.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
+import shutil
 import stat
 import subprocess
 import tempfile
@@ -34,6 +36,10 @@ _RSYNC: Final = ("rsync", "-aHAXS", *xattrs.RSYNC_FILTERS, "--numeric-ids", "--d
 _SOURCE_CHANGED: Final = (23, 24)
 """The exit codes of rsync for files that it could not read, or that have vanished."""
 _CHUNK: Final = 1 << 20
+_NO_ROOM_FOR_ATTRIBUTE: Final = re.compile(
+    rf'setxattr\("(.*)", ?"(.*)"\) failed: .*\(({errno.ENOSPC}|{errno.ERANGE})\)$'
+)
+"""XFS takes 64 kB for each attribute. ext4 refuses a large one with the error of a full disk."""
 
 
 def first_pass(source: Path, target: Path, tell: Tell) -> Equal:
@@ -130,7 +136,17 @@ def _copy(source: Path, target: Path, tell: Tell, tolerated: tuple[int, ...] = (
             for line in rsync.stdout or ():
                 if count := re.match(r"\s*(\d+)\s+\d+%", line):
                     tell("copied", int(count[1]))
+        said.seek(0)
+        if (found := next(filter(None, map(_NO_ROOM_FOR_ATTRIBUTE.search, said)), None)) and _has_room(target):
+            raise StepError(
+                f"the extended attribute {found[2]} of {found[1]} does not fit, because ext4 has only 4 kB for all "
+                "attributes of a file; remove it, or make it smaller"
+            )
         if rsync.returncode not in (0, *tolerated):
             said.seek(0)
             raise StepError(f"the copy of {source} failed: {said.readline().strip() or rsync.returncode}")
     run("sync", "--file-system", target)
+
+
+def _has_room(folder: Path) -> bool:
+    return shutil.disk_usage(folder).free > _CHUNK

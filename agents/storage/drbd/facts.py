@@ -184,6 +184,8 @@ class Host:
     problems: Sequence[str] = ()
     drbd: int = 8
     """The major version of the module."""
+    untested: str = ""
+    """Why nobody knows whether DRBD's handlers work."""
     folders: Mapping[str, Folder] = field(default_factory=dict)
     users: Mapping[str, int] = field(default_factory=dict)
     groups: Mapping[str, int] = field(default_factory=dict)
@@ -234,6 +236,8 @@ class Gauge:
     free_bytes: int = 0
     is_damaged: bool = False
     """ext4 has errors. Only the primary knows that."""
+    has_lost_file: bool = False
+    """Only the loop device still has the disk's file."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Gauge:

@@ -1,4 +1,4 @@
-"""Finds out whether this node can have a volume, and what it offers for one. It changes nothing."""
+"""Finds out whether this node can have a volume, and what it offers for one. It changes no disk and no setting."""
 
 from __future__ import annotations
 
@@ -21,10 +21,11 @@ from agents.common.known_agents import resource_of
 from agents.common.linux import mount_table
 from agents.common.process import programs
 from agents.runner.host import StepError, has_systemd, need, run
-from agents.storage.drbd import copying, disks, mounts, owners, ports, records, settings
-from agents.storage.drbd.facts import Folder, Host, Link, Order, Room
+from agents.storage.drbd import copying, disks, handler_proof, lost_file, mounts, owners, ports, records, settings
+from agents.storage.drbd.facts import Folder, Host, Link, Order, Volume
 
 PORTS: Final = range(7789, 7889)
+COMMANDS: Final = "/run/vigil/commands"
 BOOT = Path("/boot")
 _BLOCK: Final = 4096
 _PROGRAMS: Final = {"drbdadm": "drbd-utils", "rsync": "rsync", "mkfs.ext4": "e2fsprogs", "modprobe": "kmod"}
@@ -36,13 +37,14 @@ _UNFIT_GROUPS: Final = {
     "vg_shared": "is shared with other machines",
     "vg_systemid": "has a system id, so it may move between machines",
 }
-HELPER = Path("/sys/module/drbd/parameters/usermode_helper")
-"""The program through which the kernel calls DRBD's handlers."""
+ENFORCING = Path("/sys/module/module/parameters/sig_enforce"), Path("/sys/kernel/security/lockdown")
+"""These tell whether the kernel loads only signed modules, as it does with Secure Boot."""
 _FILE_SYSTEMS: Final = ("ext4", "xfs")
 """They write a preallocated file in place, and with direct I/O."""
 
 
-def inspect(order: Order) -> Host:
+def inspect(order: Order, commands: str = COMMANDS) -> Host:
+    """`commands`: the folder in which DRBD's handlers find Vigil's commands."""
     record = records.find(order.name)
     own = record.volume.device if record else ""
     found = Host(
@@ -53,6 +55,8 @@ def inspect(order: Order) -> Host:
     )
     if problems := list(_problems()):
         return replace(found, problems=problems)
+    broken, untested = _test_handlers(commands)
+    problems += filter(None, [broken])
     text = _drbd_settings()
     if not record and re.search(rf'\bresource\s+"?{re.escape(resource_of(order.name))}"?\s', text):
         problems.append(f"DRBD has a resource {resource_of(order.name)} already; expected another --name")
@@ -62,6 +66,7 @@ def inspect(order: Order) -> Host:
     found = replace(
         found,
         problems=problems,
+        untested=untested,
         drbd=disks.module_version() or 0,
         users={each.pw_name: each.pw_uid for each in pwd.getpwall()},
         groups={each.gr_name: each.gr_gid for each in grp.getgrall()},
@@ -77,11 +82,11 @@ def inspect(order: Order) -> Host:
     return _with_device(found, order) if order.device else found
 
 
-def lasting(configured: Collection[str]) -> Iterator[HostProblem]:
+def lasting(configured: Collection[str], commands: str = COMMANDS) -> Iterator[HostProblem]:
     """Yield the conditions of this node's volumes that no longer hold. `configured`: the cluster's DRBD resources."""
     if not (found := records.every()):
         return
-    for text in _problems():
+    for text in filter(None, list(_problems()) or _test_handlers(commands)):
         yield HostProblem(Unmet.HOST_UNFIT, text, item=re.sub(r"\W+", "-", text)[:24])
     for record in found:
         volume = record.volume
@@ -94,12 +99,7 @@ def lasting(configured: Collection[str]) -> Iterator[HostProblem]:
             cause = f"the volume {volume.name} needs {path}, which is missing"
             remedy = f"crm data replace {volume.name} {os.uname().nodename}"
             yield HostProblem(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
-        if volume.room == Room.FILE and Path(volume.disk).exists() and not Path(volume.store).exists():
-            cause = f"the file {volume.store} of the volume {volume.name} was deleted, so a reboot would end this copy"
-            remedy = f"crm data replace {volume.name} {os.uname().nodename}"
-            yield HostProblem(
-                Unmet.PATH_MISSING, cause, "Do not reboot. While the other node serves", remedy, volume.store
-            )
+        yield from _dangers(volume)
         for node, address in volume.addresses.items():
             if ports.is_filtered(address, volume.port):
                 cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
@@ -135,20 +135,56 @@ def _problems() -> Iterator[str]:
         yield f"its kernel {os.uname().release} has no module drbd; {remedy}"
     elif (coming := next_kernel()) and disks.module_version("-k", coming) != major:
         yield f"the kernel {coming}, which boots next, lacks the module drbd in version {major}; {remedy}"
+    else:
+        yield from _load_problems(coming)
     parts = ("/usr/lib/ocf/resource.d/linbit/drbd", f"{settings.HANDLERS}/crm-fence-peer.sh")
     if shutil.which("drbdadm") and not all(Path(each).exists() for each in parts):
         yield "it lacks DRBD's agent or handlers; install drbd-pacemaker"
-    with suppress(FileNotFoundError):  # The module is not loaded yet.
-        if not _is_drbdadm(helper := HELPER.read_text(encoding="utf-8", errors="replace").strip()):
-            yield (
-                f"the kernel calls {helper} for DRBD's handlers, so all writes would hang after a broken link; "
-                f"remove usermode_helper from /etc/modprobe.d, and write {shutil.which('drbdadm')} into {HELPER}"
-            )
 
 
-def _is_drbdadm(helper: str) -> bool:
-    """Return whether a program passes the kernel's call on to the handlers of the resource."""
-    return os.access(helper, os.X_OK) and Path(helper).resolve().name == "drbdadm"
+def _load_problems(coming: str) -> Iterator[str]:
+    """Yield why a module that is installed does not load, now or in the kernel that boots next."""
+    try:
+        run("modprobe", "drbd")
+    except (OSError, StepError) as error:
+        yield f"its kernel does not load the module drbd ({error}); with Secure Boot, enrol its key with mokutil"
+        return
+    if coming in ("", os.uname().release) or not _needs_signed_modules():
+        return
+    # A kernel trusts its own modules. The key of the loaded module is known to be trusted, too.
+    is_own, key = (run("modinfo", "-k", coming, "-F", each, "drbd") for each in ("intree", "sig_key"))
+    if is_own != "Y" and (not key or key != run("modinfo", "-F", "sig_key", "drbd")):
+        signature = "another key than the present one" if key else "no signature"
+        yield f"the kernel {coming}, which boots next, may refuse its module drbd, which has {signature}; see mokutil"
+
+
+def _needs_signed_modules() -> bool:
+    said = "".join(each.read_text(encoding="ascii") for each in ENFORCING if each.exists())
+    return bool(re.search(r"^Y|\[(integrity|confidentiality)\]", said))
+
+
+def _test_handlers(commands: str) -> tuple[str, str]:
+    """Return why DRBD's handlers do not work, and why that is unknown. At most one of the two has a text."""
+    try:
+        return handler_proof.find_problem(disks.module_version() or 8, commands), ""
+    except handler_proof.Untried as error:
+        return "", f"it is not proven that DRBD's handlers reach the cluster, because their test cannot run: {error}"
+
+
+def _dangers(volume: Volume) -> Iterator[HostProblem]:
+    """Yield what endangers the data of a volume that still works."""
+    repair = command_line(("crm", "data", "repair", volume.name))
+    if lost_file.is_lost(volume):
+        cause = f"the file {volume.store} of the volume {volume.name} was deleted or moved, so a reboot ends this copy"
+        yield HostProblem(Unmet.PATH_MISSING, cause, "Do not reboot. To save it", repair, volume.store)
+    shown = ""
+    with suppress(OSError, StepError):
+        shown = run("drbdsetup", "show", volume.resource)
+    if re.search(r'\bdisk\s+"', shown) and not re.search(rf"\bfencing\s+{settings.FENCING};", shown):
+        cause = f"DRBD runs the volume {volume.name} without fencing, so an outdated copy could serve"
+        yield HostProblem(
+            Unmet.BAD_SETTING, cause, "To apply its settings again", repair, item=f"fencing-{volume.name}"
+        )
 
 
 def _folder(path: Path, own_device: str) -> Folder:

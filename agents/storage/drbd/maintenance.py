@@ -15,7 +15,7 @@ from typing import Final
 
 from agents.common.linux.drbd_events import Events
 from agents.runner.host import StepError, run
-from agents.storage.drbd import content, disks, file_system, mounts, records
+from agents.storage.drbd import content, disks, file_system, lost_file, mounts, records
 from agents.storage.drbd.facts import Gauge, Order, Room, Volume, with_metadata
 from agents.storage.drbd.jobs import Tell
 
@@ -29,9 +29,8 @@ def measure(name: str) -> Gauge:
         return Gauge()
     volume = record.volume
     found = Gauge(volume, _events(volume), disks.size_of(volume.disk), _device_bytes(volume), _spare_bytes(volume))
-    found = replace(
-        found, is_damaged=Events.of(volume.resource, found.events).is_primary and file_system.has_errors(volume.device)
-    )
+    is_damaged = Events.of(volume.resource, found.events).is_primary and file_system.has_errors(volume.device)
+    found = replace(found, is_damaged=is_damaged, has_lost_file=lost_file.is_lost(volume))
     if str(root := content.root_of(name)) not in mounts.points(volume.device):
         return found
     with suppress(OSError):  # The file system may have failed.

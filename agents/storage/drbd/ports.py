@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import select
 import socket
 import time
@@ -14,6 +15,9 @@ from agents.runner.host import StepError, run
 
 LISTEN_S: Final = 120
 CONNECT_S: Final = 5
+PING_S: Final = 15
+"""An idle DRBD sends a ping every 10 s (drbd.conf(5), ping-int)."""
+_LOOK_AGAIN_S: Final = 0.5
 _GREETING: Final = b"vigil-volume\n"
 
 
@@ -69,14 +73,28 @@ def reached(addresses: Sequence[str], port: int) -> list[str]:
 
 def is_filtered(address: str, port: int) -> bool:
     """Return whether a firewall lets only the present connection of DRBD pass. A connected DRBD does not listen."""
-    peer = f"[{address}]" if ":" in address else address
     with suppress(OSError, StepError):
-        if run("ss", "-Htn", "state", "established", f"dst {peer} and ( sport = :{port} or dport = :{port} )"):
+        if _received(address, port):
             try:
                 socket.create_connection((address, port), CONNECT_S).close()
             except OSError as error:
-                return not isinstance(error, ConnectionRefusedError)
+                return not isinstance(error, ConnectionRefusedError) and _still_sends(address, port)
     return False
+
+
+def _still_sends(address: str, port: int) -> bool:
+    """Return whether more data arrive. The connection to a node without power stays established for a while."""
+    before, deadline = _received(address, port), time.monotonic() + PING_S
+    while (now := _received(address, port)) == before and now and time.monotonic() < deadline:
+        time.sleep(_LOOK_AGAIN_S)
+    return sum(now) > sum(before)
+
+
+def _received(address: str, port: int) -> list[int]:
+    """Return the bytes that each of DRBD's connections has got from its peer."""
+    peer = f"[{address}]" if ":" in address else address
+    shown = run("ss", "-Htni", "state", "established", f"dst {peer} and ( sport = :{port} or dport = :{port} )")
+    return list(map(int, re.findall(r"\bbytes_received:(\d+)", shown)))
 
 
 def _server(address: str, port: int) -> socket.socket:

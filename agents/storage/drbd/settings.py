@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from enum import IntEnum
 from typing import Final
 
 from agents.storage.drbd.facts import HOME, Room, Volume
@@ -13,6 +14,22 @@ FENCING: Final = "resource-and-stonith"
 _RATES: Final = "resync-rate 20M; c-min-rate 20M; c-max-rate 200M; c-fill-target 1M;"
 """By default, DRBD slows a resync down to 250 KiB/s beside other writes. The failover could be gone for days."""
 _HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
+PROOF: Final = "vigil_handler_test"
+"""The resource of `handler_proof`. No volume can have this name."""
+PROOF_MINOR: Final = 99_999
+
+
+class Proof(IntEnum):
+    """The exit codes of that resource's handler. DRBD takes the first one for an outdated peer."""
+
+    REACHED = 4
+    NO_SCRIPT = 91
+    NO_CLUSTER = 92
+
+
+def handler(kind: str, major: int) -> str:
+    """Return the script of drbd-utils for "fence" or "unfence"."""
+    return f"{HANDLERS}/crm-{kind}-peer{'.9' if major >= 9 else ''}.sh"
 
 
 def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
@@ -23,7 +40,7 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
     if not re.fullmatch("[0-9a-f]{32,62}", secret):
         raise ValueError("expected a secret of 32 to 62 hex digits")
     nine, fencing = major >= 9, f"fencing {FENCING};"
-    script = f"PATH={commands}:$PATH {HANDLERS}/crm-{{}}-peer{'.9' if nine else ''}.sh"
+    path = f"PATH={commands}:$PATH"
     lines = [
         f"device {volume.device};",
         "meta-disk internal;",
@@ -37,8 +54,8 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
         *(["options { auto-promote no; }"] if nine else []),
         f"disk {{ {'' if nine else f'{fencing} '}{_RATES} }}",
         "handlers {",
-        f'  fence-peer "{script.format("fence")} --timeout 9999999";',
-        f'  {"unfence-peer" if nine else "after-resync-target"} "{script.format("unfence")}";',
+        f'  fence-peer "{path} {handler("fence", major)} --timeout 9999999";',
+        f'  {"unfence-peer" if nine else "after-resync-target"} "{path} {handler("unfence", major)}";',
         "}",
         # Each node has its own file, and DRBD does not use the name of the peer's disk.
         f"disk {volume.disk};",
@@ -48,6 +65,27 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
         place = f"ipv6 [{address}]" if ":" in address else address
         lines.append(f"on {node} {{ {f'node-id {number}; ' if nine else ''}address {place}:{volume.port}; }}")
     return _HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
+
+
+def proof(host: str, disk: str, major: int, commands: str) -> str:
+    """Return the whole configuration for `handler_proof`. The resource never connects, so no address is used."""
+    nine = major >= 9
+    script = (
+        f"test -x {handler('fence', major)} || exit {Proof.NO_SCRIPT}; "
+        f"PATH={commands}:$PATH cibadmin -Ql -o constraints > /dev/null || exit {Proof.NO_CLUSTER}; "
+        f"exit {Proof.REACHED}"
+    )
+    lines = [
+        f"device minor {PROOF_MINOR};",
+        f"disk {disk};",
+        "meta-disk internal;",
+        f"{'net' if nine else 'disk'} {{ fencing resource-only; }}",
+        f'handlers {{ fence-peer "{script}"; }}',
+        f"on {host} {{ {'node-id 0; ' if nine else ''}address 127.77.89.1:7788; }}",
+        f"on {PROOF} {{ {'node-id 1; ' if nine else ''}address 127.77.89.2:7788; }}",
+    ]
+    head = "global { usage-count no; disable-ip-verification; }\n"
+    return head + f"resource {PROOF} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
 
 
 def boot_unit(volume: Volume) -> str:

@@ -22,6 +22,7 @@ from lxml import etree
 from agents.checks import disk_space, duplicate_address, notes, routes
 from agents.checks.check import Check, Result, Topic, stamps
 from agents.common.ipc.errors import BAD_REQUEST, ApiError
+from agents.common.known_agents import VOLUME
 from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner.environment import base_environment
 from agents.runner.paths import AgentPaths
@@ -37,7 +38,7 @@ from crm.daemon.node.assembly import Node
 from crm.daemon.observers.availability import Recorder
 from crm.daemon.observers.client_checks import ClientChecks
 from crm.health.checks import required_checks
-from crm.health.checks.check_schedule import INSPECTED, RARE, CheckSchedule, Entry
+from crm.health.checks.check_schedule import INSPECTED, RARE, URGENT, CheckSchedule, Entry
 from crm.health.checks.member_results import rows_of
 
 PULSE_MS: Final = 2500
@@ -51,6 +52,7 @@ PATIENCE_S: Final = 0.1
 _PROGRAMS: Final = {"agents.checks": INSPECTED, "crm.health.self_check": RARE}
 _WITH_UPKEEP: Final = (Topic.HOLDER, Topic.UNIT, Topic.CONTAINER)
 """These also report what other managers do to the resource (`agents.runner.repair`)."""
+_VOLUME: Final = f"configuration/resources//primitive[@type='{VOLUME.name.rpartition(':')[2]}']"
 _POST: Final = "conditions.post"
 _REPEAT: Final = "checks.repeat"
 
@@ -139,7 +141,7 @@ class ConditionChecks:
             self._tasks.start(in_loose_thread(tidy))
         own = {"run_dir": str(node.settings.run_dir)}
         checks.append(Check(Topic.ROOM, "", {"written": [str(node.settings.state_dir), *own.values()], "mounts": []}))
-        checks.append(Check(Topic.NODE, "", own))
+        checks.append(Check(Topic.NODE, "", own if document.find(_VOLUME) is None else {**own, URGENT: True}))
         if node.controller.dc == node.settings.node_id:
             checks.append(Check(Topic.FENCING, "", {**own, "members": sorted(self._members())}))
         self._rounds.use(checks, round_ms, now_ms())

@@ -17,6 +17,8 @@ QUICK: Final = (Topic.ROOM, Topic.CLIENT, Topic.HOLDER)
 """These start no process."""
 RARE: Final = (Topic.NODE, Topic.FENCING)
 """These load much code, or ask devices."""
+URGENT: Final = "urgent"
+"""A rare check with this key does not wait for the first round, because the files that it watches hold data."""
 INSPECTED: Final = tuple(each for each in Topic if each not in (*QUICK, *RARE))
 QUICK_IN_A_ROUND: Final = 15
 ROUNDS_OF_RARE: Final = 6
@@ -81,7 +83,8 @@ class CheckSchedule:
         for check in checks if round_ms else ():
             entry = before.get(check.key)
             if entry is None or entry.check != check:
-                entry = Entry(check, now_ms, now_ms + (round_ms if check.kind in RARE else 0))
+                wait_ms = self.quick_ms if check.given.get(URGENT) else round_ms
+                entry = Entry(check, now_ms, now_ms + (wait_ms if check.kind in RARE else 0))
             elif shortened:
                 entry.due_ms = now_ms
             # A result does not become unknown just because the rounds are shorter now.

@@ -60,7 +60,8 @@ def of_node(target: Target, run_dir: str | None, program: str = "crm") -> Iterat
     for text in (*drbd_handlers.problems(commands), *drbd_handlers.misfits()):
         yield HostProblem(Unmet.BAD_SETTING, text, "It needs no restart: crm help recipes/drbd")
     settings = Reader(cib)
-    yield from volumes.lasting({claims.first(settings, each, Kind.DRBD_RESOURCE) for each in cib.iter("primitive")})
+    devices = {claims.first(settings, each, Kind.DRBD_RESOURCE) for each in cib.iter("primitive")}
+    yield from volumes.lasting(devices, str(commands))
     yield from poison_watcher.lasting()
 
 

@@ -64,6 +64,8 @@ def backup(
     shell.say(
         f"to create the cluster from it, on each new node:  {program()} cluster restore {command_line([file.name])}"
     )
+    if names := _on_volumes(document):
+        shell.warn(f"the file has no data of {names}. To save those of a volume:  crm help guide/backup")
 
 
 def _collect(shell: Shell, config: str) -> dict[str, Any]:
@@ -189,6 +191,15 @@ def restore(
     if others:
         shell.say(f"the same command follows on {' and '.join(others)}")
     shell.say(RUNS if running else "start it:  crm cluster start")
+    if names := _on_volumes(document):
+        shell.warn(f"new machines have no volume for {names}. To make it and fill it:  crm help guide/backup")
+
+
+def _on_volumes(document: dict[str, Any]) -> str:
+    """Return the services of a backup whose data are on volumes."""
+    from crm.workflows.protect.data import resources
+
+    return ", ".join(each.service for each in resources.every(xml.parse(str(document["cib"]).encode())))
 
 
 def _accepted_certificates(cib: str) -> list[str]:

@@ -16,7 +16,7 @@ from crm.shell.for_programs import AsJson
 from crm.shell.run_workflow import Dialog, carry_out
 from crm.shell.shell import shell_of
 from crm.workflows.protect.data import maintenance, replacing, resources
-from crm.workflows.protect.data.maintenance import Pair
+from crm.workflows.protect.data.pair import Pair
 from crm.workflows.protect.service import Phase
 
 app = make_level("data", "Grow, compare and repair the volumes of crm protect --data.")

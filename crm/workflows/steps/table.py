@@ -110,6 +110,7 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(VOLUME, "check_whole", HOUR_S, "checked that the copy of the volume {name} on {node} is whole"),
         Step(VOLUME, "serve_alone", HOUR_S, "let the copy of the volume {name} on {node} serve alone"),
         Step(VOLUME, "fsck", HOUR_S, "began to repair the file system of the volume {name} on {node}"),
+        Step(VOLUME, "save_file", HOUR_S, "began to save the deleted file of the volume {name} on {node}"),
         Step(VOLUME, "drop_disk", HOUR_S, "gave up the disk of the volume {name} on {node}"),
         Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer on {node}"),
         Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),

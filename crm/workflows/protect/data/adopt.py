@@ -86,6 +86,9 @@ class SetUp:
             f"DRBD connects {' and '.join(one.addresses.values())} on port {one.port}, with a secret but unencrypted.",
             f"{move.home} copies {folders} ({size_text(move.size_bytes)}) onto the volume, and keeps the original.",
         ]
+        if len(sizes := {each.size_bytes for each in self.volumes.values()}) > 1:
+            steps.append(f"The smaller disk counts, so the volume has {size_text(min(sizes))}.")
+        steps += [f"On {node}, {each.untested}." for node, each in hosts.items() if each.untested]
         if any(each.entries for each in hosts[spare].folders.values()):
             steps.append(f"{spare} sets aside what it has there.")
         devices = ((node, self.volumes[node]) for node in self.fresh if self.volumes[node].room == Room.DEVICE)

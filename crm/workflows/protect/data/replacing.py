@@ -27,7 +27,7 @@ from crm.api.node_names import spelled
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import problems
 from crm.workflows.protect.data import choices, moving, nodes, resources, service_volume
-from crm.workflows.protect.data.maintenance import Pair
+from crm.workflows.protect.data.pair import Pair
 from crm.workflows.wizards.recipes import WizardError
 
 if TYPE_CHECKING:

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
 _PRIMARY: Final = "{}-data-primary"
 _LOSING: Final = "{}-data-losing"
 _CHECKING: Final = "{}-data-checking"
+_SAVING: Final = "{}-data-saving"
 _NEW_DISK: Final = "{}-data-new-"
 _DRBD: Final = (
     # With a first score of 0, a node does not try to serve a copy that may be outdated.
@@ -229,6 +230,19 @@ def is_unmounted(cib: _Element, name: str) -> bool:
 
 def let_mount(cib: _Element, name: str) -> None:
     _delete(cib, _CHECKING.format(name), _PRIMARY.format(name))
+
+
+def pause_drbd(cib: _Element, parts: Parts, node: str) -> None:
+    """Keep DRBD off the node that saves its disk."""
+    _write(cib, f"location {_SAVING.format(parts.name)} {parts.clone} rule -inf: #uname eq {quote(node)}")
+
+
+def is_paused(cib: _Element, name: str) -> bool:
+    return constraint(cib, _SAVING.format(name)) is not None
+
+
+def resume_drbd(cib: _Element, name: str) -> None:
+    _delete(cib, _SAVING.format(name))
 
 
 def begin_replacing(cib: _Element, parts: Parts, nodes: Sequence[str], disk: str) -> None:

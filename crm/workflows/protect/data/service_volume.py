@@ -91,6 +91,8 @@ class ServiceVolume:
 
     def prove(self, run: Run) -> Report:
         settle(run.target)
+        if self.running and (where := places(find(state_of(run.target), self.name))):
+            run.tell(f"{self.name} has started on {where[0].node}. Checking it, and the copy of the spare.")
         catching_up.wait(lambda: self._closed(run.target), OPEN_PORTS_S)
         tidied = {node: nodes.change(run.target, node, "tidy", self.order) for node in self._online}
         catching_up.wait(lambda: " ".join(self._copies(run.target, safe=False)), CURRENT_S)
