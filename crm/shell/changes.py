@@ -93,9 +93,6 @@ def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bo
     result = apply(command, shell.session.target, accepted, Author("crm", move_leases.here()))
     if shell.session.live:
         ended_restarts.remove(found.before, shell.session.apply)
-        if isinstance(command, Placement) and found.impossible_moves:
-            name = command.resource
-            raise ShellError(f"{name} has not moved. It will move when it can, until:  crm resource clear {name}")
         if isinstance(command, Placement | Standby):
             migrating.follow(shell, found, wait=wait or shell.wait)
     if command.waits:

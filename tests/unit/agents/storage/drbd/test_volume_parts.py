@@ -12,7 +12,20 @@ import pytest
 
 from agents.runner.host import StepError
 from agents.storage.drbd import __main__ as steps
-from agents.storage.drbd import content, copying, disks, host, jobs, mounts, owners, ports, records, settings
+from agents.storage.drbd import (
+    content,
+    copying,
+    disks,
+    handler_proof,
+    host,
+    jobs,
+    lost_file,
+    mounts,
+    owners,
+    ports,
+    records,
+    settings,
+)
 from agents.storage.drbd.facts import MIB, Folder, Host, Link, Order, Room, Volume
 from agents.storage.drbd.records import Record, Stage
 from crm.health.self_check import drbd_handlers
@@ -277,6 +290,87 @@ def test_a_node_with_a_volume_repeats_its_checks(monkeypatch):
     said = "\n".join(map(str, host.lasting([VOLUME.resource])))
     for text in ("6.12.0, which boots next", "vigil-shop.res", "vigil-shop.loop", "can start without its data"):
         assert text in said
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "helper", "expected"),
+    [
+        (4, "/usr/local/bin/wrapper", ""),
+        (0, "/bin/true", "the kernel calls /bin/true"),
+        (91, "drbdadm", "crm-fence-peer.9.sh"),
+        (92, "drbdadm", "no answer from the cluster"),
+        (255, "drbdadm", "has ended with 255"),
+    ],
+)
+def test_the_exit_code_of_the_handler_decides(tmp_path, exit_code, helper, expected):
+    (tmp_path / "drbdadm").touch(0o755)
+    said = handler_proof.explain(exit_code, str(tmp_path / helper), 9)
+    assert expected in said and bool(said) == bool(expected)
+
+
+def test_handlers_that_cannot_be_tested_are_not_reported_as_good(monkeypatch, tmp_path):
+    monkeypatch.setattr(host, "has_systemd", lambda: True)
+    monkeypatch.setattr(host, "need", silent)
+    monkeypatch.setattr(host, "run", lambda *_: "")
+    monkeypatch.setattr(host, "next_kernel", str)
+    monkeypatch.setattr(host.shutil, "which", silent)
+    monkeypatch.setattr(host.programs, "run", lambda words, **_: subprocess.CompletedProcess(words, 1, "", ""))
+    monkeypatch.setattr(disks, "module_version", lambda: 8)
+    monkeypatch.setattr(handler_proof, "HELPER", tmp_path / "missing")
+    records.save(Record(VOLUME))
+    assert "not proven that DRBD's handlers reach" in str(list(host.lasting([VOLUME.resource])))
+
+
+@pytest.mark.parametrize(
+    ("loads", "lockdown", "coming", "expected"),
+    [
+        (False, "[none] integrity", {}, "does not load the module drbd"),
+        (True, "[none] integrity", {}, ""),
+        (True, "none [integrity]", {}, "no signature"),
+        (True, "none [integrity]", {"sig_key": "0B"}, "another key"),
+        (True, "none [integrity]", {"sig_key": "0A"}, ""),
+        (True, "none [integrity]", {"sig_key": "0B", "intree": "Y"}, ""),
+    ],
+)
+def test_a_module_has_to_load_now_and_after_a_reboot(monkeypatch, tmp_path, loads, lockdown, coming, expected):
+    def run(program, *words):
+        if program == "modprobe" and not loads:
+            raise StepError("Key was rejected by service")
+        return coming.get(words[-2], "") if "-k" in words else "0A"
+
+    (tmp_path / "lockdown").write_text(lockdown)
+    monkeypatch.setattr(host, "ENFORCING", [tmp_path / "lockdown"])
+    monkeypatch.setattr(host, "run", run)
+    monkeypatch.setattr(host, "has_systemd", lambda: True)
+    monkeypatch.setattr(host, "next_kernel", lambda: "9.9.9")
+    monkeypatch.setattr(host.programs, "run", lambda words, **_: subprocess.CompletedProcess(words, 1, "", ""))
+    monkeypatch.setattr(disks, "module_version", lambda *_: 9)
+    records.save(Record(VOLUME))
+    about_module = [each.cause for each in host.lasting([VOLUME.resource]) if "module drbd" in each.cause]
+    assert [expected in each for each in about_module] == [True] * bool(expected)
+
+
+@pytest.mark.parametrize(("present", "is_lost"), [("{}", False), ("{} (deleted)", True), ("/etc/passwd", True)])
+def test_a_file_is_lost_unless_its_loop_device_has_just_that_file(monkeypatch, tmp_path, present, is_lost):
+    (store := tmp_path / "disk.img").touch()
+    monkeypatch.setattr(Volume, "store", str(store))
+    monkeypatch.setattr(lost_file, "BLOCK_DEVICES", tmp_path)
+    assert not lost_file.is_lost(VOLUME)
+    (tmp_path / "vigil-shop.loop/loop").mkdir(parents=True)
+    (tmp_path / "vigil-shop.loop/loop/backing_file").write_text(present.format(store) + "\n")
+    assert lost_file.is_lost(VOLUME) == is_lost
+
+
+@pytest.mark.parametrize(("received", "expected"), [([5, 5, 5, 9], True), ([5, 5, 5, 5, None], False)])
+def test_a_firewall_is_blamed_only_while_the_peer_still_sends(monkeypatch, received, expected):
+    def time_out(*_):
+        raise TimeoutError
+
+    answers = (f"cubic bytes_received:{each} segs_out:3" if each else "" for each in received)
+    monkeypatch.setattr(ports, "run", lambda *_: next(answers))
+    monkeypatch.setattr(ports.socket, "create_connection", time_out)
+    monkeypatch.setattr(ports.time, "sleep", silent)
+    assert ports.is_filtered("192.0.2.2", 7789) == expected
 
 
 def test_a_volume_that_the_configuration_has_lost_is_reported():

@@ -337,6 +337,7 @@ def test_all_clients_agree(site: Site, state: str, shared: Shared, monkeypatch: 
         ("healthy", UNMANAGE, {Kind.UNPROTECTED}),
         ("failed", UNMANAGE, {Kind.UNRECOVERED}),
         ("one possible node", BAN, {Kind.NO_NODE, Kind.OTHERS, Kind.OTHERS_DOWN}),
+        ("one possible node", MOVE, {Kind.NO_MOVE}),
         ("one possible node", STANDBY, {Kind.STRANDED, Kind.OTHERS}),
         ("standby behind", STANDBY, {Kind.DATA}),
         ("standby behind", FENCE, {Kind.DATA, Kind.QUORUM}),
@@ -346,6 +347,28 @@ def test_the_states_have_these_costs(site: Site, state: str, shared: Shared, kin
     site.begin(state)
     with Cluster(str(site.folder)) as target:
         assert {each.kind for each in review(shared.value, target).costs()} == kinds
+
+
+def test_a_move_that_cannot_happen_fails_with_its_reason(site: Site) -> None:
+    site.begin("one possible node")
+    untouched = site.effect()
+    done, told = typed(site, "crm resource move db n2", None)
+    assert not done and "never bans it from n2" in told and site.effect() == untouched
+
+
+def test_a_move_to_a_node_in_standby_cannot_happen() -> None:
+    cluster = DocumentTarget(cib := deepcopy(cluster_in("healthy")), check=False)
+    nodes.Standby(("n2",)).assume(cluster)
+    settle(cib)
+    (cost,) = review(MOVE.value, cluster).costs()
+    assert cost.kind is Kind.NO_MOVE and "stays on n1. n2 is in standby" in cost.text
+
+
+@pytest.mark.parametrize("before", ["crm resource stop db", "crm resource unmanage db", "crm maintenance on"])
+def test_a_move_may_wait_for_a_start_or_for_the_end_of_a_maintenance(site: Site, before: str) -> None:
+    site.begin("healthy")
+    assert typed(site, before, None)[0]
+    assert typed(site, "crm resource move db n2", None)[0]
 
 
 def test_the_plan_of_a_restart_has_both_halves_for_dependents_too() -> None:
