@@ -194,6 +194,17 @@ class Operation:
 
 
 @dataclass(frozen=True, slots=True)
+class Lapse:
+    """The time before the failure of a monitor.
+
+    The service has not worked for `down_ms`. It was last known to work `doubt_ms` before that.
+    """
+
+    down_ms: int = 0
+    doubt_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class OperationResult:
     """Result of a run. `rc` is an OCF exit code, possibly one that no standard defines. Times are in milliseconds.
 
@@ -208,6 +219,8 @@ class OperationResult:
     stderr: str = ""
     queued_ms: int = 0
     run_ms: int = 0
+    lapse: Lapse | None = field(default=None, compare=False)
+    """Only a failed monitor has one. The executor adds it, unless the check has watched the service for longer."""
 
     @property
     def ok(self) -> bool:

@@ -185,8 +185,10 @@ class Runner:
         found = await inline_monitors.answer(operation, prepared) if self.supervises else prepared
         spent = round((time.monotonic() - began) * 1000)
         if isinstance(found, OperationResult):
-            return replace(found, run_ms=spent)
-        return await self._until_settled(convention, operation, found, step, spent)
+            result = replace(found, run_ms=spent)
+        else:
+            result = await self._until_settled(convention, operation, found, step, spent)
+        return inline_monitors.with_lapse(operation, prepared, result)
 
     async def _until_settled(
         self,

@@ -25,7 +25,7 @@ from agents.common.process import cpu_weight
 from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner.command import Command, too_slow
 from agents.runner.paths import ENV_RSCTMP, SHIPPED_OCF
-from agents.types import ExecStatus, OcfCode, Operation, OperationResult
+from agents.types import ExecStatus, Lapse, OcfCode, Operation, OperationResult
 
 _KEPT: Final = frozenset(
     str(SHIPPED_OCF / each.type) for each in (known_agents.POSTGRESQL, known_agents.MARIADB, known_agents.FOLDERS)
@@ -42,6 +42,21 @@ async def answer(operation: Operation, prepared: Command) -> OperationResult | C
             if prepared.argv[0] == _CHECK:
                 return await _ask_service(operation, prepared)
     return prepared
+
+
+def with_lapse(operation: Operation, prepared: Command, result: OperationResult) -> OperationResult:
+    """Add the time since the last answer to the failure of a service's check. Its first failures pass as monitors."""
+    if operation.interval_ms and prepared.argv[0] == _CHECK and not result.ok:
+        with suppress(OSError, ValueError, IndexError):
+            answered_s = float(_state_file(operation, prepared).read_text(encoding="ascii").split()[0])
+            silent_ms = max(0, round((time.monotonic() - answered_s) * 1000))
+            doubt_ms = min(silent_ms, operation.interval_ms)
+            return replace(result, lapse=Lapse(silent_ms - doubt_ms, doubt_ms))
+    return result
+
+
+def _state_file(operation: Operation, prepared: Command) -> Path:
+    return Path(f"{prepared.environment[ENV_RSCTMP]}/ServiceCheck-{operation.resource.replace('/', '_')}.state")
 
 
 def _ask_keeper(operation: Operation, environment: Mapping[str, str]) -> OperationResult | None:
@@ -61,8 +76,7 @@ def _is_ordinary(state: Path) -> bool:
 
 async def _ask_service(operation: Operation, prepared: Command) -> OperationResult | Command:
     environment = prepared.environment
-    files = f"{environment[ENV_RSCTMP]}/ServiceCheck-{operation.resource.replace('/', '_')}"
-    check, state = environment.get("OCF_RESKEY_check", ""), Path(f"{files}.state")
+    check, state = environment.get("OCF_RESKEY_check", ""), _state_file(operation, prepared)
     timeout_s = int(environment.get("OCF_RESKEY_answer_timeout") or health_check.TIMEOUT_S)
     if health_check.url_of(check) is None or timeout_s < 1 or not _is_ordinary(state):
         return prepared

@@ -46,6 +46,7 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
             width=WIDTH,
             most=MAX_OUTAGES,
             duration=duration,
+            length_of=report.length_of,
             State=State,
         )
 

@@ -44,7 +44,7 @@ from crm.cib.history import is_pending
 from crm.cib.records.empty_histories import IF_ACTIVE
 from crm.cib.records.live_migrations import ORDERED
 from crm.cib.records.reprobes import LOOK, OCCASION, Keep
-from crm.core.executor import definitions, history, missing_agent, reprobes, results, state
+from crm.core.executor import definitions, history, lapses, missing_agent, reprobes, results, state
 from crm.core.executor.history import Entry
 from crm.core.executor.resource import FORGOTTEN, UNTRIED, Job, Recurring, Repeat, Resource
 from crm.core.executor.types import (
@@ -173,7 +173,7 @@ class Executor:
             resource.agent = order.agent
         effects = []
         if order.interval_ms:
-            effects += self._repeat(resource, order)
+            effects += self._repeat(resource, order, now_ms)
         elif order.action not in HARMLESS:
             effects += self._end_repeats(resource)
         if order.start_delay_ms and order.interval_ms:
@@ -267,6 +267,7 @@ class Executor:
         order = min(monitors, key=lambda each: each.interval_ms, default=None)
         if order is None or any(job.order is order for job in resource.queue):
             return []
+        resource.repeats[(order.action, order.interval_ms)].passed_ms = now_ms  # It has run until this moment.
         if running is not None and running.order is order:
             running.outdated = True
             return []
@@ -346,7 +347,8 @@ class Executor:
             resource.active, resource.definition = saved.active, saved.definition
             for repeat in saved.repeats:
                 order = repeat.order
-                resource.repeats[(order.action, order.interval_ms)] = Repeat(order, repeat.call_id, repeat.last)
+                resumed = Repeat(order, repeat.call_id, repeat.last, passed_ms=now_ms)
+                resource.repeats[(order.action, order.interval_ms)] = resumed
                 effects.append(SetTimer(_timer(order), now_ms + _spread(order)))
             if not saved.repeats and not saved.left:
                 effects += self._look(resource, now_ms, epoch_s)
@@ -489,6 +491,7 @@ class Executor:
         repeat = resource.repeats.get((order.action, order.interval_ms)) if order.interval_ms else None
         if repeat is not None:
             repeat.call_id = call_id = repeat.call_id or call_id
+            result = lapses.measured(repeat, job, result, now_ms)
             failures = resource.health.failures
             resource.health = resource.health.seen(now_ms, history.failed(order, result.rc, result.status))
             if resource.health.failures > failures and result.rc == OcfCode.NOT_RUNNING:
@@ -542,13 +545,13 @@ class Executor:
 
     # --- recurring operations ----------------------------------------------------------------------------------------
 
-    def _repeat(self, resource: Resource, order: Order) -> list[Effect]:
+    def _repeat(self, resource: Resource, order: Order, now_ms: int) -> list[Effect]:
         """Register a recurring operation, and replace an earlier one of the same kind."""
         effects: list[Effect] = []
         key = (order.action, order.interval_ms)
         if key in resource.repeats:
             effects = self._end_repeat(resource, key)
-        resource.repeats[key] = Repeat(order)
+        resource.repeats[key] = Repeat(order, passed_ms=now_ms)
         resource.over.discard(order.key)
         return effects
 

@@ -18,6 +18,7 @@ from lxml import etree
 from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
 from crm.cib.digest import digested_parameters, only, operation_digest, without
 from crm.cib.history import is_pending, result_attributes
+from crm.cib.records import lapses
 from crm.cib.records.reprobes import OCCASION
 from crm.cib.xml import FEATURE_SET, ORIGIN
 from crm.core.executor.types import RELOAD, Order
@@ -77,6 +78,7 @@ def entries(
         "last-rc-change": str(changed_epoch),
         "exec-time": str(result.run_ms),
         "queue-time": str(result.queued_ms),
+        **lapses.attributes(result.lapse),
         **_places(order),
         **digests(order),
     }

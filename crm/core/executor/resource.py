@@ -61,6 +61,8 @@ class Repeat:
     call_id: int = 0
     last: tuple[int, ExecStatus] | None = None
     postponed: bool = False
+    passed_ms: int = 0
+    """When the resource was last known to pass it. It is ordered right after the start, which counts as well."""
 
 
 @dataclass(slots=True)

@@ -24,7 +24,7 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import Any, ClassVar, Final
 
-from agents.types import ExecStatus, OcfCode, OperationResult
+from agents.types import ExecStatus, Lapse, OcfCode, OperationResult
 from crm.core.controller.messages import Order
 from crm.core.controller.types import OperationReport
 from crm.core.remote_link.effects import (
@@ -57,6 +57,7 @@ from crm.core.remote_link.events import (
     TakenOver,
     Told,
 )
+from crm.core.remote_link.frames import SILENCE_S
 from messaging.errors import invariant
 
 TRY_MS: Final = 2_000
@@ -116,6 +117,10 @@ class Connection:
         """When the attempts end."""
         self._heard_ms = 0
         """When the machine has last answered an attempt."""
+        self._worked_ms = 0
+        """When the last message has come, before the connection broke."""
+        self._answered_ms = 0
+        """The same, or the machine's last answer after vigil-remote has ended. Its services may have run until then."""
         self._may_be_paused = False
         self._stop_waits = False
 
@@ -142,6 +147,7 @@ class Connection:
     def _start(self, event: Start, now_ms: int) -> list[Effect]:
         self.state, self._stop_waits, self._patience_ms = State.STARTING, False, PATIENCE_MS
         self._until_ms = now_ms + event.timeout_ms - MARGIN_MS
+        self._worked_ms = self._answered_ms = now_ms
         return [Connect(resume=False)]
 
     def _note_stop(self, event: StopOrdered, now_ms: int) -> list[Effect]:
@@ -166,14 +172,17 @@ class Connection:
     def _resume(self, event: Joined | Closed, now_ms: int) -> list[Effect]:
         self.state, self._heard_ms, self._until_ms = State.RESUMING, now_ms, now_ms + self._patience_ms
         self._may_be_paused = isinstance(event, Closed) and event.silent
+        self._worked_ms = self._answered_ms = now_ms - (round(SILENCE_S * 1000) if self._may_be_paused else 0)
         return [Connect(resume=True)]
 
     def _retry_resume(self, event: AttemptFailed, now_ms: int) -> list[Effect]:
         if event.obstacle is ConnectFailure.NOT_SERVING or (self._may_be_paused and not self._stop_waits):
             self._heard_ms = now_ms
+        if event.obstacle is not ConnectFailure.SILENT and not self._may_be_paused:  # A frozen one may accept, too.
+            self._answered_ms = now_ms
         if event.obstacle is not ConnectFailure.REFUSED and now_ms < min(self._until_ms, self._heard_ms + SILENT_MS):
             return [Connect(resume=True, after_ms=PAUSE_MS)]
-        return [*self._lose(event.problem), *self._answer_check(), Lost(event.problem)]
+        return [*self._lose(event.problem), *self._answer_check(now_ms), Lost(event.problem)]
 
     def _lose(self, problem: str) -> list[Effect]:
         self.state, self._problem = State.LOST, problem
@@ -189,7 +198,7 @@ class Connection:
                 effects += self._send(Ordered(order), now_ms)
             elif key not in event.running:
                 self._forget(key)  # It has ended, and its result is in the history.
-        return [*effects, *started, *self._answer_check()]
+        return [*effects, *started, *self._answer_check(now_ms)]
 
     def _learn(self, event: Told, now_ms: int) -> list[Effect]:
         interrupted = [order for key, order in self._orders.items() if key in event.interrupted]
@@ -205,19 +214,21 @@ class Connection:
         self._check = event
         if isinstance(event, Monitor):
             self._patience_ms = event.timeout_ms - MARGIN_MS
-        return [] if self.state in (State.INHERITED, State.RESUMING) else self._answer_check()
+        return [] if self.state in (State.INHERITED, State.RESUMING) else self._answer_check(now_ms)
 
-    def _answer_check(self) -> list[Effect]:
+    def _answer_check(self, now_ms: int) -> list[Effect]:
         check, self._check = self._check, None
         if check is None:
             return []
         if self.state is State.CONNECTED:
             return [_OK]
-        # A probe reports only that there is no connection. The machine's own history shows what it runs.
-        return [_NOT_RUNNING if isinstance(check, Probe) else self._failure(ExecStatus.ERROR)]
+        if isinstance(check, Probe):  # It reports only that there is no connection. The machine's history has the rest.
+            return [_NOT_RUNNING]
+        lapse = Lapse(now_ms - self._answered_ms, self._answered_ms - self._worked_ms)
+        return [self._failure(ExecStatus.ERROR, lapse)]
 
-    def _failure(self, status: ExecStatus) -> Finish:
-        return Finish(OperationResult(OcfCode.UNKNOWN_ERROR, status, self._problem))
+    def _failure(self, status: ExecStatus, lapse: Lapse | None = None) -> Finish:
+        return Finish(OperationResult(OcfCode.UNKNOWN_ERROR, status, self._problem, lapse=lapse))
 
     def _succeed(self, event: Start | Stop, now_ms: int) -> list[Effect]:
         return [_OK]

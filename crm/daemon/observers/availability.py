@@ -27,7 +27,7 @@ from crm.health.availability.from_events import Kind, Why
 from crm.health.availability.last_served import LastServed
 from crm.health.availability.observer import AvailabilityObserver, Situation
 from crm.health.availability.record import Evidence, Piece
-from crm.health.availability.recorder import Listener, PieceRecorder
+from crm.health.availability.recorder import Listener, Onset, PieceRecorder, before_notice
 
 T = TypeVar("T")
 
@@ -104,12 +104,11 @@ class Recorder:
         self._collect()
         return self._served.to_json(sorted(names))
 
-    def note_silence(self, services: Sequence[str], since_ms: int, text: str) -> None:
-        """Record that running services have served no client until now. That outranks what their own node has seen."""
-        if since_ms < (now_ms := clock.epoch_ms()):
-            why = Why(Kind.FAILURE, text)
-            self._witness.add(Piece(each, since_ms, now_ms, Evidence.SEEN_DOWN, why) for each in services)
-            self._lookout.news = True
+    def note_silence(self, services: Sequence[str], onset: Onset, text: str) -> None:
+        """Record that running services have served no client until now."""
+        why, now_ms = Why(Kind.FAILURE, text), clock.epoch_ms()
+        self._witness.add(piece for each in services for piece in before_notice(each, onset, now_ms, why))
+        self._lookout.news = True
 
     def _end_tasks(self) -> None:
         for task in self._tasks:

@@ -22,6 +22,7 @@ from agents.common.process.daemon_thread import in_loose_thread
 from crm.daemon.base import clock
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.availability import Recorder
+from crm.health.availability.recorder import Onset
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT, ClientAnswers, askers
 from crm.health.checks.firewalls import Door, Firewalls
 
@@ -37,6 +38,8 @@ class _Service:
     attempts: int = 0
     silent_ms: int = 0
     """The beginning of the silence that is not recorded yet, since the epoch."""
+    answered: tuple[str, int] = ("", 0)
+    """The node and the time of the last answer, if only silence has followed."""
 
 
 def _identity(check: Check, *, whole: bool = False) -> str:
@@ -123,16 +126,19 @@ class ClientChecks:
         answers = await asyncio.gather(*(in_loose_thread(partial(ask, each)) for each in urls))
         if not home or home != self._home(check):
             service.asking.pause()
-            service.silent_ms = 0
+            service.silent_ms, service.answered = 0, ("", 0)
             return Result()
         result = service.asking.judge(home, offered, dict(zip(urls, answers, strict=True)))
         service.silent_ms = (service.silent_ms or began_ms) if service.asking.proven and all(answers) else 0
+        if not service.silent_ms:
+            service.answered = (home, began_ms) if "" in answers else ("", 0)
         if result and result.obstacles and service.silent_ms:
             others = self._board.results(check.key, {*self._board.members} - {self._me})
             if not any(each.answered for each in others) and self._has_network(check):
                 text = f"it ran on {home}, but gave no answer at {result.obstacles[0].cause}"
-                self._availability.note_silence(_working(check), service.silent_ms, text)
-            service.silent_ms = began_ms
+                worked_ms = service.answered[1] if service.answered[0] == home else service.silent_ms
+                self._availability.note_silence(_working(check), Onset(worked_ms, service.silent_ms), text)
+            service.silent_ms, service.answered = began_ms, ("", 0)
         await self._save()
         return result
 

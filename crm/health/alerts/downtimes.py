@@ -12,7 +12,7 @@ from typing import Final
 
 from crm.health.availability.from_events import Kind, State
 from crm.health.availability.record import Evidence
-from crm.health.availability.recorder import Sighting
+from crm.health.availability.recorder import Onset, Sighting
 
 KEPT_MS: Final = 120_000
 """Time after its end for which a gap waits to be told."""
@@ -34,6 +34,12 @@ class Downtime:
     crashed: bool = False
     found_down: bool = False
     """Whether this member has not seen its beginning."""
+    earlier: Onset | None = None
+    """Its true beginning, if that was before the cluster noticed the fault at `begin_ms`."""
+
+    @property
+    def onset(self) -> Onset:
+        return Onset(self.begin_ms, self.begin_ms).earliest(self.earlier)
 
 
 class Downtimes:
@@ -52,7 +58,7 @@ class Downtimes:
         return now_ms - self._changed_ms < AFTER_A_CHANGE_MS
 
     def see(self, part: str, sighting: Sighting, now_ms: int) -> None:
-        evidence, why, loss = sighting
+        evidence = sighting.evidence
         if evidence is Evidence.DELETED:
             self.forget([part])
             self._up.discard(part)
@@ -67,17 +73,21 @@ class Downtimes:
                 self.forget([part])
             return
         self._up.discard(part)
-        crashed = why.kind is Kind.FAILURE
-        fault = f"{loss.node} was lost" if loss else why.text if crashed else ""
-        if was_up and evidence is Evidence.CUT_OFF:
-            fault = fault or "the cluster had no quorum"
+        self._note_down(part, gap, sighting, now_ms, was_up=was_up)
+
+    def _note_down(self, part: str, gap: Downtime | None, sighting: Sighting, now_ms: int, *, was_up: bool) -> None:
+        evidence, why, loss = sighting.evidence, sighting.why, sighting.loss
+        fault, begin_ms = _fault(sighting, was_up=was_up), loss.since_ms if loss else now_ms
         if was_up and fault:
             self._faults.setdefault(part, deque(maxlen=UNSTEADY_FAULTS)).append(now_ms)
         if gap is None:
             planned = why.kind is Kind.CHANGE or self.follows_change(now_ms)
-            gap = Downtime(loss.since_ms if loss else now_ms, planned=planned, found_down=not was_up)
+            gap = Downtime(begin_ms, planned=planned, found_down=not was_up)
         if fault and not gap.fault:
-            gap = Downtime(loss.since_ms if loss else now_ms, fault=fault, crashed=crashed)
+            gap = Downtime(begin_ms, fault=fault, crashed=why.kind is Kind.FAILURE)
+        if sighting.onset is not None:
+            earlier = sighting.onset.earliest(gap.earlier)
+            gap = replace(gap, earlier=earlier, fault=fault if sighting.unfit else gap.fault)
         if fault or not gap.end_ms:
             self._gaps[part] = replace(gap, end_ms=0, certain=gap.certain or evidence.state is State.DOWN)
 
@@ -95,3 +105,12 @@ class Downtimes:
     def forget(self, parts: Iterable[str]) -> None:
         for part in parts:
             self._gaps.pop(part, None)
+
+
+def _fault(sighting: Sighting, *, was_up: bool) -> str:
+    """Return the accident that a sighting shows; "" if it may be planned."""
+    if sighting.loss is not None and not sighting.unfit:
+        return f"{sighting.loss.node} was lost"
+    if sighting.unfit or sighting.why.kind is Kind.FAILURE:
+        return sighting.why.text
+    return "the cluster had no quorum" if was_up and sighting.evidence is Evidence.CUT_OFF else ""

@@ -3,11 +3,14 @@
 Theory of operation. An outage is told when the cluster has done what it can, so the message has the final reason. It
 ends when the service has been seen running for a while, so a service that keeps crashing is one incident. The outage of
 a need has one message, which names the services that wait for it.
+
+The patience counts from the moment when the cluster has noticed a fault. The length of an outage counts from the moment
+when the service was last known to work, as in the availability record.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -15,7 +18,8 @@ from crm.health.alerts.downtimes import Downtime, Downtimes
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.incidents import Incident, Incidents
 from crm.health.alerts.planned_work import LASTING_MS, PLANNED_MS, PlannedWork
-from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span
+from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span, span_between
+from crm.health.availability.recorder import Onset
 from crm.health.codes import Code
 from crm.health.finding import Identity
 from crm.health.row import After
@@ -30,6 +34,21 @@ RESUMED_MS: Final = 60_000
 
 def _key(service: str) -> Identity:
     return Identity(Code.SERVICE_DOWN, service)
+
+
+def _onset(gaps: Sequence[Downtime], at_ms: int) -> Onset:
+    """Return the beginning of the outage that lasts at a time. A gap that this member has found says nothing."""
+    seen = [each for each in gaps if not each.found_down and (not each.end_ms or each.end_ms > at_ms)]
+    worked_ms = min((each.onset.worked_ms for each in seen), default=at_ms)
+    return Onset(min(at_ms, worked_ms), min((each.onset.down_ms for each in seen), default=at_ms))
+
+
+def _length(gaps: Sequence[Downtime], begin_ms: int, end_ms: int) -> str:
+    """Return the length of an incident. The fencing of a node may have dated it back since its first message."""
+    onset = _onset(gaps, begin_ms)
+    # A DC that has joined during the outage has not seen its beginning.
+    has_seen = any(each.onset.worked_ms < begin_ms + STEADY_MS for each in gaps if not each.found_down)
+    return span_between(end_ms - (onset.down_ms if has_seen else begin_ms), end_ms - onset.worked_ms)
 
 
 class Outages:
@@ -109,7 +128,8 @@ class Outages:
             remedy = (
                 f"It keeps failing, so the next message comes when it has run for {span(STEADY_AGAIN_MS)}.\n{remedy}"
             )
-        return replace(self._incidents.next(key, "error", text, remedy, since_ms), parts=service.parts)
+        begin_ms = _onset(gaps, since_ms).worked_ms
+        return replace(self._incidents.next(key, "error", text, remedy, begin_ms), parts=service.parts)
 
     def _patience_ms(self, service: Service, gaps: list[Downtime], idle: bool) -> int:
         """Return how long a service may be down without a known fault. After a boot, agents may hold an election."""
@@ -158,10 +178,11 @@ class Outages:
             yield replace(incident.ended(self._timers.now_ms, text), unrepaired=True)
         elif self._is_back(service, idle):
             seen_ms = self._timers.since("gone", incident.key)
-            end_ms = max((each.end_ms for each in self._gaps_of(service)), default=seen_ms)
+            gaps = self._gaps_of(service)
+            end_ms = max((each.end_ms for each in gaps), default=seen_ms)
             unsteady = self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms)
             if self._timers.has_lasted(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
-                took = span(end_ms - incident.begin_ms)
+                took = _length(gaps, incident.begin_ms, end_ms)
                 loss = f" {service.loss}" if service.loss_s * 1000 > incident.begin_ms - STEADY_MS else ""
                 yield incident.ended(end_ms, f"{service.id} runs again after {took}, on {service.nodes}.{loss}")
 

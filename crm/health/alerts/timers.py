@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final
 
+from crm.health.availability.from_events import LEAST_RANGE_MS
+
 BUSY_MS: Final = 10_000
 """Time after which an outage or the loss of a node is told, although the cluster still works on it."""
 STEADY_MS: Final = 5000
@@ -46,3 +48,12 @@ def span(length_ms: int) -> str:
     seconds = max(1, round(length_ms / 1000))
     hours, minutes = divmod(round(seconds / 60), 60)
     return f"{seconds} s" if seconds < 120 else f"{hours} h {minutes} min" if hours else f"{minutes} min"
+
+
+def span_between(shortest_ms: int, longest_ms: int) -> str:
+    """Return a length that is not known exactly: `42 to 52 s`, `90 s to 3 min`. A narrow range is its longer end."""
+    shortest, longest = span(shortest_ms), span(longest_ms)
+    if longest_ms - shortest_ms < LEAST_RANGE_MS or shortest == longest:
+        return longest
+    number, _, unit = shortest.partition(" ")
+    return f"{number if unit == longest.partition(' ')[2] else shortest} to {longest}"

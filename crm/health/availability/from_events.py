@@ -41,6 +41,9 @@ MAX_SILENCE_MS: Final = 120_000
 REFRESH_MS: Final = 60_000
 """If a resource is found again within this time after its history was deleted, it was refreshed, not removed."""
 
+LEAST_RANGE_MS: Final = 2000
+"""A smaller doubt about the beginning of an outage is not worth a range."""
+
 MAX_ROOTS: Final = 1000
 """Number of recent causes whose words are kept."""
 
@@ -93,10 +96,17 @@ class Span:
     end_ms: int
     state: State
     why: Why
+    sure_ms: int = 0
+    """The latest moment at which an outage may have begun, if that is uncertain."""
 
     @property
     def length_ms(self) -> int:
         return self.end_ms - self.begin_ms
+
+    @property
+    def shortest_ms(self) -> int:
+        """The length, if the service has worked for as long as it may have."""
+        return max(0, self.end_ms - max(self.begin_ms, self.sure_ms))
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,7 +216,7 @@ def _within(spans: Sequence[Span], period: Period) -> Iterator[Span]:
     for span in spans:
         begin, end = max(span.begin_ms, period.begin_ms), min(span.end_ms, period.end_ms)
         if begin < end:
-            yield Span(begin, end, span.state, span.why)
+            yield replace(span, begin_ms=begin, end_ms=end)
 
 
 class _Presence(StrEnum):

@@ -12,15 +12,18 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from agents.common.formats.replication_record import CONDITION, Condition
-from crm.cib.history import NOT_RUNNING, is_plain_probe, rc_of, sorted_entries
+from crm.cib.history import NOT_RUNNING, HistoryEntry, is_plain_probe, rc_of, sorted_entries
+from crm.cib.records import lapses, node_faults
 from crm.core.controller import membership, properties, status
 from crm.core.controller.status import reading
 from crm.core.events import words
 from crm.health import absence
 from crm.health.availability import services
+from crm.health.availability.fault_onsets import FaultOnsets
 from crm.health.availability.from_events import Kind, Reasons, Why, ended_by
-from crm.health.availability.recorder import Loss, PieceRecorder
-from crm.health.availability.service_state import Members, Role, ServiceState, role_of, service_of
+from crm.health.availability.recorder import Loss, Onset, PieceRecorder
+from crm.health.availability.service_state import Ending, Members, Role, ServiceState, role_of, service_of
+from crm.policy import service_parts
 from crm.policy.related import related
 from crm.policy.values import truthy
 
@@ -55,7 +58,8 @@ class AvailabilityObserver:
         self._deadtime_ms = deadtime_ms
         self._witness = witness
         self._now = now
-        self._read_s = 0
+        self._read_ms = 0
+        self._faults = FaultOnsets()
         self._sight = ServiceState(me, self._explain)
         self._reasons = Reasons()
         self._causes: dict[str, str] = {}
@@ -65,7 +69,9 @@ class AvailabilityObserver:
         self._document: _Element | None = None
         self._names: dict[str, str] = {}
         self._related: dict[str, int] | None = None
+        self._tops: dict[str, str] | None = None
         self._changed_nodes: set[str] = set()
+        self._changed_attributes: set[str] = set()
         self._changed: set[tuple[str, str]] = set()
         self._reconfigured = self._regrouped = True
         self._reread = False
@@ -95,8 +101,8 @@ class AvailabilityObserver:
                 self._causes[record["resource"]] = record["cause"]
             case "peer_late":
                 self._silent_ms[record["peer"]] = at_ms - record["silent_ms"]
-            case "peer_lost" | "remote_lost":
-                name = record.get("peer") or record["remote"]
+            case "peer_lost":
+                name = record["peer"]
                 silent_ms = self._silent_ms.pop(name, at_ms)
                 recent = 0 <= at_ms - silent_ms <= SILENT_DEADTIMES * self._deadtime_ms
                 self._losses.setdefault(name, Loss(name, silent_ms if recent else at_ms, record["cause"]))
@@ -123,6 +129,7 @@ class AvailabilityObserver:
                     self._changed_nodes.add(update.node_id)
                 case status.Attributes():
                     self._reconfigured |= update.replace or "maintenance" in update.values
+                    self._changed_attributes.add(update.node_id)
                 case status.NodeState():
                     self._regrouped = True
 
@@ -135,8 +142,8 @@ class AvailabilityObserver:
         sight, due = self._sight, set[str]()
         before = sight.services, sight.members
         while (now := self._now()).synced and self._has_unread(now):
-            self._read_s = now_ms() // 1000
-            yield from self._read(now, self._read_s, due)
+            self._read_ms = now_ms()
+            yield from self._read(now, self._read_ms // 1000, due)
         if not self.has_joined:
             return
         self._witness.tick(now_ms())
@@ -145,7 +152,8 @@ class AvailabilityObserver:
             if sight.is_heard(remote):
                 self._losses.pop(remote, None)
             elif sight.has_failed(remote):
-                self._losses.setdefault(remote, Loss(remote, now_ms()))
+                onset = sight.onset(remote)
+                self._losses.setdefault(remote, Loss(remote, onset.down_ms if onset else now_ms()))
         sight.members = self._members(now)
         if before != (sight.services, sight.members):
             due |= sight.services.primitives | self.recorded
@@ -164,7 +172,8 @@ class AvailabilityObserver:
             self.news = True
 
     def _has_unread(self, now: Situation) -> bool:
-        return bool(now.document is not self._document or self._reconfigured or self._changed_nodes or self._changed)
+        is_marked = bool(self._changed_nodes or self._changed_attributes or self._changed)
+        return now.document is not self._document or self._reconfigured or is_marked
 
     def _read(self, now: Situation, now_s: int, due: set[str]) -> Iterator[None]:
         """Read the marked parts of the CIB. Add the services with a changed instance to `due`."""
@@ -172,12 +181,21 @@ class AvailabilityObserver:
             self._document, self._reconfigured, self._reread = now.document, True, False
             self._changed_nodes.update(self._names, (each.get("id", "") for each in reading.node_states(now.document)))
         if self._reconfigured:
-            self._reconfigured, self._regrouped, self._related = False, True, None
+            self._reconfigured, self._regrouped, self._related, self._tops = False, True, None, None
             self._sight.services, self._sight.remotes = services.read(now.document, now_s), now.remotes
+        reporting, self._changed_attributes = self._changed_attributes | self._changed_nodes, set()
         for node, instance, history in self._marked(now):
             if self._sight.note(node, instance, history):
                 due.add(service_of(instance))
             yield
+        # This comes last, because a fencing erases a node's faults together with the instances that they explain.
+        for node_id in reporting:
+            self._read_attributes(now, node_id)
+
+    def _read_attributes(self, now: Situation, node_id: str) -> None:
+        node, attributes = status.node_name(now.document, node_id), status.transient_attributes(now.document, node_id)
+        if node in now.group or not self._sight.instances_on(node):
+            self._faults.note(node, node_faults.read(attributes), self._read_ms)
 
     def _marked(self, now: Situation) -> Iterator[tuple[str, str, _Element | None]]:
         nodes, instances, self._changed_nodes, self._changed = self._changed_nodes, self._changed, set(), set()
@@ -208,7 +226,28 @@ class AvailabilityObserver:
         complete = all(membership.is_off(now.document, each) for each in absent)
         return replace(found, complete=complete, fencing=properties.fencing_enabled(now.document))
 
-    def _explain(self, node: str, history: _Element | None) -> Why:
+    def _explain(self, node: str, instance: str, history: _Element | None) -> Ending:
+        """Return why an instance has ended, and since when it had not worked."""
+        why, onset = self._reason(node, history), None
+        if history is not None and role_of(history) is Role.FAILED:
+            lapse = lapses.read(_last_failure(history).xml)
+            onset = Onset(self._read_ms - lapse.down_ms - lapse.doubt_ms, self._read_ms - lapse.down_ms)
+        elif history is None and node in self._sight.remotes:
+            onset = self._sight.onset(node)
+        fault = self._faults.has_any(node) and self._faults.first(node, self._top(instance), self._read_ms)
+        if not fault:
+            return Ending(why, onset)
+        since, cause = fault
+        if why.kind is not Kind.FAILURE:
+            why = Why(Kind.NODE, f"on {node}, {cause}" + (f", and {why.text}" if history is None else ""), why.cause)
+        return Ending(why, since.earliest(onset), unfit=True)
+
+    def _top(self, instance: str) -> str:
+        if self._tops is None:
+            self._tops = {name: top.get("id", "") for name, top in service_parts.tops(self._now().document).items()}
+        return self._tops.get(self._sight.services.configured(service_of(instance)), "")
+
+    def _reason(self, node: str, history: _Element | None) -> Why:
         """Return why an instance has ended. Only the member that ran the operation knows the id of its cause."""
         now = self._now()
         if history is None:
@@ -262,13 +301,17 @@ class AvailabilityObserver:
     def _attributes(self, node: str) -> dict[str, str]:
         document = self._now().document
         node_id = next((each for each, name in self._names.items() if name == node), node)
-        permanent = status.permanent_attributes(document, node_id, self._read_s)
+        permanent = status.permanent_attributes(document, node_id, self._read_ms // 1000)
         return permanent | status.transient_attributes(document, node_id)
+
+
+def _last_failure(history: _Element) -> HistoryEntry:
+    return max(reversed(sorted_entries(history)), key=lambda each: each.failed)
 
 
 def _failure(instance: str, history: _Element) -> str:
     """Return the last failure of a history in the words of the event log."""
-    entry = max(reversed(sorted_entries(history)), key=lambda each: each.failed)
+    entry = _last_failure(history)
     fields = {"operation": entry.operation, "interval_ms": entry.interval_ms, "rc": entry.rc, "status": entry.status}
     said = {"text": entry.xml.get("exit-reason"), "exec_ms": entry.xml.get("exec-time")}
     return words.sentence({"event": "action_result", "resource": instance, "ok": False, **fields, **said})

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date, timedelta
 from enum import IntEnum
-from itertools import chain, groupby, pairwise
+from itertools import chain, groupby, pairwise, takewhile
 from typing import Final, NamedTuple
 
 from crm.health.availability.from_events import FOREVER_MS, Kind, Span, State, Why
@@ -53,9 +53,11 @@ class Evidence(IntEnum):
     """Down, unless it ran on a node that was out of reach."""
     SEEN_UP = 5
     """Up on the member itself."""
-    SEEN_DOWN = 6
+    SUSPECTED_DOWN = 6
+    """Down from some moment of this time on: it was last known to work at the beginning. Vigil 0.5 skips the line."""
+    SEEN_DOWN = 7
     """Down, and every node was present or known to be off. Or it ran, and did not answer the member."""
-    DELETED = 7
+    DELETED = 8
     """Marks the moment when it left the configuration."""
 
     @property
@@ -65,7 +67,8 @@ class Evidence(IntEnum):
 
 _STATES: Final = {
     **dict.fromkeys((Evidence.REPORTED_UP, Evidence.SEEN_UP), State.UP),
-    **dict.fromkeys((Evidence.LEFT_DOWN, Evidence.INFERRED_DOWN, Evidence.SEEN_DOWN), State.DOWN),
+    **dict.fromkeys((Evidence.LEFT_DOWN, Evidence.INFERRED_DOWN), State.DOWN),
+    **dict.fromkeys((Evidence.SUSPECTED_DOWN, Evidence.SEEN_DOWN), State.DOWN),
     Evidence.DELETED: State.ABSENT,
 }
 
@@ -117,7 +120,8 @@ def spans(pieces: Iterable[Piece]) -> dict[str, list[Span]]:
         for state, same in groupby(_filled(own), lambda each: each.state):
             parts = list(same)
             why = min((each.why for each in parts), key=lambda each: (not each.cause, each.kind is Kind.OTHER))
-            found[service].append(Span(parts[0].begin_ms, parts[-1].end_ms, state, why))
+            sure_ms = max((each.sure_ms for each in takewhile(lambda each: each.sure_ms, parts)), default=0)
+            found[service].append(Span(parts[0].begin_ms, parts[-1].end_ms, state, why, sure_ms))
     return found
 
 
@@ -129,9 +133,9 @@ def _filled(pieces: Iterable[Piece]) -> Iterator[Span]:
             yield Span(at_ms, each.begin_ms, State.UNKNOWN if counts else State.ABSENT, _UNRECORDED)
         state, at_ms = each.evidence.state, each.end_ms
         counts = state is not State.ABSENT and (counts or state is State.UP or each.why.kind is Kind.FAILURE)
-        yield Span(
-            each.begin_ms, at_ms, state if counts else State.ABSENT, NO_REASON if state is State.UP else each.why
-        )
+        why = NO_REASON if state is State.UP else each.why
+        sure_ms = at_ms if each.evidence is Evidence.SUSPECTED_DOWN else 0
+        yield Span(each.begin_ms, at_ms, state if counts else State.ABSENT, why, sure_ms)
 
 
 def of_log(service: str, logged: Iterable[Span], end_ms: int) -> Iterator[Piece]:

@@ -17,13 +17,14 @@ from typing import TYPE_CHECKING, Final
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import target as targets
+from crm.admin.verbs.overview.words import duration
 from crm.admin.verbs.problems import VerbError, bad_request
 from crm.cib.inventory import Inventory
 from crm.cib.settings import Reader
 from crm.core.events import every_event, files
 from crm.health.availability import from_events as events
 from crm.health.availability import record
-from crm.health.availability.from_events import Period, Record, Row
+from crm.health.availability.from_events import LEAST_RANGE_MS, Period, Record, Row, Span
 from crm.health.availability.record import Piece
 from crm.health.availability.service_spans import joined
 from crm.health.availability.services import is_part
@@ -129,6 +130,12 @@ def _members(cib: _Element, recorded: Collection[str]) -> dict[str, list[str]]:
         if name in recorded and (all_off or not is_off):
             found.setdefault(service, []).append(name)
     return found
+
+
+def length_of(span: Span) -> str:
+    """Return the length of an outage in words. It is a range if the beginning is uncertain."""
+    is_uncertain = span.length_ms - span.shortest_ms >= LEAST_RANGE_MS
+    return f"{duration(span.shortest_ms)} to {duration(span.length_ms)}" if is_uncertain else duration(span.length_ms)
 
 
 def months(begin_ms: int, end_ms: int) -> Iterator[Period]:

@@ -9,20 +9,29 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from crm.cib.history import pending_entries
 from crm.cib.states import State, last_known_state
 from crm.health.availability import last_served
 from crm.health.availability.from_events import Kind, Why
 from crm.health.availability.record import Evidence
-from crm.health.availability.recorder import Loss, Sighting
+from crm.health.availability.recorder import Loss, Onset, Sighting
 from crm.health.availability.services import Services
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-_NOT_RUNNING: Final = Why(Kind.OTHER, "the cluster had not started it")
+
+class Ending(NamedTuple):
+    """Why and when an instance has ended. See `Sighting`."""
+
+    why: Why
+    onset: Onset | None = None
+    unfit: bool = False
+
+
+_NOT_RUNNING: Final = Ending(Why(Kind.OTHER, "the cluster had not started it"))
 _MAINTENANCE: Final = Sighting(Evidence.UNWATCHED, Why(Kind.CHANGE, "it was in maintenance, so no monitor checked it"))
 _NO_QUORUM: Final = Why(Kind.NODE, "only nodes without quorum have a record of this time")
 
@@ -72,16 +81,16 @@ class Members:
 
 
 class ServiceState:
-    """The instances of all services. `explain` says why an instance on a node has ended, from its history."""
+    """The instances of all services. `explain` gets the node, id and history of an instance that has ended."""
 
-    def __init__(self, me: str, explain: Callable[[str, _Element | None], Why]) -> None:
+    def __init__(self, me: str, explain: Callable[[str, str, _Element | None], Ending]) -> None:
         self.services = Services()
         self.members = Members(me)
         self.remotes: frozenset[str] = frozenset()
         self._explain = explain
         self._roles: dict[str, dict[tuple[str, str], Role]] = {}
         self._on: dict[str, set[str]] = {}
-        self._endings: dict[str, Why] = {}
+        self._endings: dict[str, Ending] = {}
 
     def instances_on(self, node: str) -> frozenset[str]:
         return frozenset(self._on.get(node, ()))
@@ -100,6 +109,9 @@ class ServiceState:
     def has_failed(self, service: str) -> bool:
         return Role.FAILED in self._roles.get(service, {}).values()
 
+    def onset(self, service: str) -> Onset | None:
+        return self._endings.get(service, _NOT_RUNNING).onset
+
     def note(self, node: str, instance: str, history: _Element | None) -> bool:
         """Take the present history of an instance. Return whether its role has changed."""
         service = service_of(instance)
@@ -111,7 +123,7 @@ class ServiceState:
             self._on[node].add(instance)
         ended = self._may_serve(service, before) and not self._may_serve(service, role)
         if service not in self._endings and (ended or (role is Role.FAILED and before is not role)):
-            self._endings[service] = self._explain(node, history)
+            self._endings[service] = self._explain(node, instance, history)
         if not roles:
             del self._roles[service]
             if not self.services.configured(service):  # A deleted service stops after it was forgotten.
@@ -151,7 +163,8 @@ class ServiceState:
                 self.note(loss.node, instance, None)
         certain = Evidence.SEEN_DOWN if members.complete else Evidence.INFERRED_DOWN
         evidence = certain if members.quorate else Evidence.LEFT_DOWN
-        return Sighting(evidence, self._endings.get(service, _NOT_RUNNING), loss)
+        why, onset, unfit = self._endings.get(service, _NOT_RUNNING)
+        return Sighting(evidence, why, loss, onset, unfit)
 
     def is_heard(self, node: str) -> bool:
         """Return whether a node's results arrive. A remote node needs its connection, which has the node's name."""

@@ -10,6 +10,7 @@ from typing import Any, Final
 from crm.admin.verbs.overview.words import duration
 from crm.health.availability.from_events import Row, Span, State
 from crm.health.availability.report import Answer as Answer
+from crm.health.availability.report import length_of
 
 MARKS: Final = {"DOWN|MONTH|SERVICE|AVAILABLE|OUTAGES|UNKNOWN": "bold", "node|failure|change|other": "yellow"}
 MAX_OUTAGES: Final = 10
@@ -57,7 +58,7 @@ def line(span: Span) -> str:
     """Return an outage in words: when, how long and why, with the id of its cause."""
     state = "unknown" if span.state is State.UNKNOWN else "down"
     cause = f"  [{span.why.cause}]" if span.why.cause else ""
-    return f"{_moment(span.begin_ms)}  {state} for {duration(span.length_ms)}: {span.why.text}{cause}"
+    return f"{_moment(span.begin_ms)}  {state} for {length_of(span)}: {span.why.text}{cause}"
 
 
 def percent(row: Row) -> str:
@@ -72,7 +73,7 @@ def html(answer: Answer, name: str) -> str:
     template = (importlib.resources.files("crm.shell.pages") / "availability.html.j2").read_text(encoding="utf-8")
     environment = Environment(autoescape=True, trim_blocks=True, lstrip_blocks=True)
     return environment.from_string(template).render(
-        name=name, answer=answer, moment=_moment, percent=percent, duration=duration, State=State
+        name=name, answer=answer, moment=_moment, percent=percent, duration=duration, length_of=length_of, State=State
     )
 
 
@@ -104,6 +105,7 @@ def _plain_row(row: Row) -> dict[str, Any]:
 def _plain(span: Span) -> dict[str, Any]:
     return {
         "begin_ms": span.begin_ms,
+        "latest_begin_ms": span.end_ms - span.shortest_ms,
         "end_ms": span.end_ms,
         "kind": str(span.why.kind),
         "text": span.why.text,

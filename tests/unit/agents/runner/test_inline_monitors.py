@@ -3,6 +3,7 @@
 import asyncio
 import os
 import threading
+import time
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -113,3 +114,11 @@ def test_a_url_that_hangs_keeps_to_the_timeout_of_the_monitor(run, shop, tmp_pat
     shop.may_answer.clear()
     result, _ = run(replace(shop.monitor, timeout_ms=50))
     assert (result.status, (tmp_path / "ServiceCheck-shop.state").read_text()) == (ExecStatus.TIMEOUT, "1.0 0 \n")
+
+
+def test_a_check_that_fails_at_last_tells_the_time_since_its_last_answer(run, shop, tmp_path):
+    (tmp_path / "ServiceCheck-shop.state").write_text(f"{time.monotonic() - 40} 0 \n")
+    shop.status = 500
+    assert run(shop.monitor)[0].lapse is None
+    lapse = run(shop.monitor)[0].lapse
+    assert lapse.doubt_ms == shop.monitor.interval_ms and lapse.down_ms >= 39_000

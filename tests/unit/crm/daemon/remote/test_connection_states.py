@@ -8,6 +8,7 @@ from typing import get_args
 
 import pytest
 
+from agents.types import Lapse
 from crm.core.controller.messages import Order
 from crm.core.controller.transitions.graph import Action, ActionKind, ResourceDefinition
 from crm.core.controller.types import OperationReport
@@ -156,3 +157,20 @@ def test_a_machine_that_may_be_paused_gets_the_timeout_of_the_monitor(
 def test_a_lost_machine_counts_as_empty_only_without_fencing(state: State, fencing: bool) -> None:
     done = connection_in(state).handle(events.Stop(reconnects=False, fencing_enabled=fencing), 0)
     assert effects.Gone(left=not fencing) in done
+
+
+@pytest.mark.parametrize(
+    ("silent", "obstacle", "lapse"),
+    [
+        (True, ConnectFailure.SILENT, Lapse(35_000, 0)),
+        (True, ConnectFailure.NOT_SERVING, Lapse(35_000, 0)),
+        (False, ConnectFailure.SILENT, Lapse(30_000, 0)),
+        (False, ConnectFailure.NOT_SERVING, Lapse(0, 30_000)),
+    ],
+)
+def test_a_lost_machine_is_down_since_its_last_answer(silent: bool, obstacle: ConnectFailure, lapse: Lapse) -> None:
+    connection = connection_in(State.CONNECTED)
+    connection.handle(events.Closed("no", silent), 100_000)
+    connection.handle(failed(obstacle), 130_000)
+    (finish,) = connection.handle(events.Monitor(30_000), 130_000)
+    assert isinstance(finish, effects.Finish) and finish.result.lapse == lapse
