@@ -1,9 +1,13 @@
 """Waits for a package that is being installed, instead of starting its unit.
 
 Theory of operation. Many packages stop their unit before they are unpacked. A start at that time runs the old program,
-or a mix of both, and the package's own start then does nothing. So the monitor succeeds for a limited time, and a
-finding says that the service is down. Packages start no disabled unit, and the cluster's units are disabled. So this
-node starts the unit when the package is ready.
+or a mix of both, and the package's own start then does nothing. So the monitor succeeds for a limited time, and the
+node tells the cluster that the service is down. Packages start no disabled unit, and the cluster's units are disabled.
+So this node starts the unit when the package is ready.
+
+A held lock proves no installation, because apt also holds it while it downloads or asks a question. Nor does a package
+that is half done, because dpkg leaves it so when it gives up. A wait begins for such a package only while dpkg runs. An
+unpacked package waits for the next call of dpkg, so it also counts for a while after the last one.
 
 A package concerns a unit if its source has the unit's file, its program or a service that it requires, also through
 others. It also does if its scripts name the unit in an order to systemd. A script may keep the name in a variable, so
@@ -35,13 +39,14 @@ from agents.types import OcfCode, Operation, OperationResult
 
 LIMIT_S: Final = 600
 PAUSE_S: Final = 60
-"""dpkg counts as working for this time after its last change. apt calls it several times."""
+"""dpkg counts as working for this time after its last change, if apt holds the lock. apt calls it several times."""
 JUST_NOW_S: Final = 10
-"""A small package may be ready before the monitor has seen the stop."""
+"""A small package may be ready before the monitor has seen the stop. And a script may call dpkg twice."""
 LOOK_S: Final = 1
 ANSWER_S: Final = 20
 RPM: Final = "rpm"
-_UNFINISHED: Final = ("half-installed", "unpacked", "half-configured")
+_UNPACKED: Final = "unpacked"
+_HALF_DONE: Final = ("half-installed", "half-configured")
 _RPM_LOCKS: Final = ("var/lib/rpm/.rpm.lock", "usr/lib/sysimage/rpm/.rpm.lock")
 _FLOCK: Final = struct.Struct("hhqqi4x")
 _SHOWN: Final = "FragmentPath,SourcePath,ExecStart,Requires,BindsTo,PartOf"
@@ -55,6 +60,28 @@ _KEY: Final = "package"
 class _Wait:
     packages: frozenset[str]
     since_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class _Work:
+    """What a package manager does now.
+
+    `is_running`: dpkg itself runs, and not only apt. `touched`: the packages whose state it has changed in this run.
+    """
+
+    manager: str = ""
+    is_locked: bool = False
+    is_running: bool = False
+    touched: frozenset[str] = frozenset()
+
+    def begins_wait(self, package: str, state: str, *, is_clean: bool) -> bool:
+        """Return whether a package is being installed. A stop needs less proof, since dpkg may empty its journal."""
+        is_its_turn = self.is_running and (is_clean or package.partition(":")[0] in self.touched)
+        return state == _UNPACKED or (state in _HALF_DONE and is_its_turn)
+
+    def keeps_waiting(self, state: str) -> bool:
+        """Return whether an installation goes on. Between two calls of dpkg, apt may leave a package deconfigured."""
+        return state == _UNPACKED or (state in _HALF_DONE and self.is_locked)
 
 
 class Packages:
@@ -104,14 +131,16 @@ class Packages:
     async def _concerning(self, unit: str, *, is_clean: bool) -> frozenset[str]:
         """Return the packages for which a unit has to wait. `is_clean`: somebody has just stopped it."""
         with suppress(OSError):  # A timeout is one, too.
-            manager = await self._working()
-            if manager == RPM:
+            work = await self._working()
+            if work.manager == RPM:
                 return frozenset([RPM] * is_clean)
-            if manager:
+            if work.manager:
                 states, owners = await self._states(), await self._owners(unit)
                 sources = {states[each][0] for each in owners if each in states} - {"systemd"}
                 own = {name for name, (source, _) in states.items() if source in sources}
-                unfinished = {name for name, (_, state) in states.items() if state in _UNFINISHED}
+                unfinished = {
+                    name for name, (_, state) in states.items() if work.begins_wait(name, state, is_clean=is_clean)
+                }
                 read = partial(self._judged, unit, unfinished, own, is_clean=is_clean)
                 return await asyncio.wait_for(in_loose_thread(read), ANSWER_S)
         return frozenset()
@@ -129,19 +158,23 @@ class Packages:
 
     async def _is_unfinished(self, packages: frozenset[str]) -> bool:
         with suppress(OSError):
-            if (manager := await self._working()) in ("", RPM):
-                return manager in packages
-            return any(state in _UNFINISHED for name, (_, state) in (await self._states()).items() if name in packages)
+            if (work := await self._working()).manager in ("", RPM):
+                return work.manager in packages
+            return any(
+                work.keeps_waiting(state) for name, (_, state) in (await self._states()).items() if name in packages
+            )
         return False
 
-    async def _working(self) -> str:
-        """Return the package manager that is at work; "" if none is. This starts no program."""
+    async def _working(self) -> _Work:
+        """Return what the package manager does. This starts no program."""
 
-        def look() -> str:
+        def look() -> _Work:
             is_locked = any(_is_locked(self._dpkg / each) for each in ("lock", "lock-frontend"))
-            if is_locked or _age_s(self._dpkg / "status") < PAUSE_S:
-                return "dpkg"
-            return RPM if any(_is_locked(self._root / each) for each in _RPM_LOCKS) else ""
+            # dpkg writes each change of a state into a file of this folder, and empties the folder when it ends.
+            journal = list(self._dpkg.glob("updates/*")) if is_locked else []
+            if journal or _age_s(self._dpkg / "status") < (PAUSE_S if is_locked else JUST_NOW_S):
+                return _Work("dpkg", is_locked, bool(journal), frozenset(_named_in(journal)))
+            return _Work(RPM if any(_is_locked(self._root / each) for each in _RPM_LOCKS) else "")
 
         return await asyncio.wait_for(in_loose_thread(look), LOOK_S)
 
@@ -187,6 +220,12 @@ def _waiting(unit: str, packages: Iterable[str]) -> HostProblem:
     what = "rpm is at work" if names == [RPM] else f"the package {names[0]} is being installed"
     cause = f"{unit} does not run while {what}. It starts afterwards, or in {LIMIT_S // 60} minutes"
     return HostProblem(Unmet.BEING_UPGRADED, cause, "let the package manager finish")
+
+
+def _named_in(journal: Iterable[Path]) -> Iterator[str]:
+    for file in journal:
+        with suppress(OSError):  # dpkg has just renamed or deleted it.
+            yield from re.findall(r"(?m)^Package: (\S+)", file.read_text(encoding="utf-8", errors="replace"))
 
 
 def _is_locked(path: Path) -> bool:

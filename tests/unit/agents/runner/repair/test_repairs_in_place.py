@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import contextmanager
 from ipaddress import ip_interface
 from types import SimpleNamespace
 
@@ -24,6 +25,7 @@ from crm.health.checks.firewalls import Door, Firewalls
 ADDRESS = Operation(AgentId("ocf", "vigil", "IPaddr"), "monitor", "ip", {"ip": "192.0.2.9"}, interval_ms=1000)
 UNIT = Operation(AgentId("systemd", "", "shop"), "monitor", "shop", interval_ms=1000)
 STOPPED = OperationResult(OcfCode.NOT_RUNNING)
+CRASHED = OperationResult(OcfCode.NOT_RUNNING, exit_reason="the unit failed: signal")
 
 
 @pytest.fixture
@@ -82,6 +84,19 @@ def test_a_repair_waits_for_the_nodes_own_address_and_yields_to_a_stop(node):
     assert node.starts == 1
 
 
+@contextmanager
+def locked(path):
+    holder = (
+        f"import fcntl; file = open({str(path)!r}, 'w'); fcntl.lockf(file, fcntl.LOCK_EX); print(flush=True); input()"
+    )
+    with subprocess.Popen([sys.executable, "-c", holder], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        try:
+            yield
+        finally:
+            process.communicate(b"\n")
+
+
 class Dpkg:
     def __init__(self, root, systemctl="true"):
         self.folder = root / "var/lib/dpkg"
@@ -95,13 +110,20 @@ class Dpkg:
             (self.folder / f"info/{name}.list").write_text(f"{file}\n")
             os.utime(self.folder / f"info/{name}.list", (0, 0))
 
-    def works_on(self, unfinished):
+    def works_on(self, unfinished, state="unpacked"):
         entries = (
-            f"Package: {name}\nStatus: install ok {'unpacked' if name == unfinished else 'installed'}\nVersion: 1\n"
+            f"Package: {name}\nStatus: install ok {state if name == unfinished else 'installed'}\nVersion: 1\n"
             f"Source: {name.partition('-')[0]}\nArchitecture: all\nMaintainer: x\nDescription: x\n\n"
             for name in ("shop", "shop-data", "other")
         )
         (self.folder / "status").write_text("".join(entries))
+
+    def runs_for(self, package):
+        (self.folder / "updates").mkdir(exist_ok=True)
+        (self.folder / "updates/tmp.i").write_text(f"Package: {package}\n")
+
+    def ends(self):
+        (self.folder / "updates/tmp.i").unlink()
 
     def monitor(self, node, result=STOPPED):
         return asyncio.run(self.packages.after_monitor(node.duty, "shop.service", UNIT, result)).ok
@@ -156,17 +178,46 @@ def test_the_wait_ends_with_its_limit_and_needs_a_dpkg_that_works(node, tmp_path
     assert not dpkg.monitor(node) and not node.starts and not node.duty.obstacles()
 
 
+@pytest.mark.needs("dpkg-query")
+@pytest.mark.parametrize("state", ["half-configured", "half-installed"])
+def test_a_package_that_dpkg_has_given_up_excuses_no_crash(node, tmp_path, state):
+    dpkg = Dpkg(tmp_path)
+    dpkg.works_on("shop", state)
+    with locked(dpkg.folder / "lock-frontend"):
+        assert not dpkg.monitor(node, CRASHED) and not dpkg.monitor(node), "apt only holds its lock"
+        dpkg.runs_for("other")
+        assert not dpkg.monitor(node, CRASHED)
+        dpkg.runs_for("shop")
+        assert dpkg.monitor(node, CRASHED) and not node.starts
+
+
+@pytest.mark.needs("dpkg-query")
+def test_a_lock_does_not_revive_an_installation_that_has_ended_long_ago(node, tmp_path):
+    dpkg = Dpkg(tmp_path)
+    dpkg.works_on("shop")
+    os.utime(dpkg.folder / "status", (0, 0))
+    with locked(dpkg.folder / "lock-frontend"):
+        assert not dpkg.monitor(node, CRASHED)
+
+
+@pytest.mark.needs("dpkg-query")
+def test_the_unit_starts_as_soon_as_a_failed_upgrade_is_over(node, tmp_path):
+    dpkg = Dpkg(tmp_path)
+    dpkg.works_on("shop", "half-configured")
+    with locked(dpkg.folder / "lock-frontend"):
+        dpkg.runs_for("shop")
+        assert dpkg.monitor(node)
+        dpkg.ends()
+        assert dpkg.monitor(node) and not node.starts, "apt may call dpkg again"
+    assert dpkg.monitor(node) and node.starts == 1 and not node.duty.obstacles()
+
+
 def test_with_rpm_a_clean_stop_waits_for_the_lock_and_a_crash_does_not(node, tmp_path):
     manager, lock = Dpkg(tmp_path), tmp_path / "var/lib/rpm/.rpm.lock"
     lock.parent.mkdir()
-    holder = (
-        f"import fcntl; file = open({str(lock)!r}, 'w'); fcntl.lockf(file, fcntl.LOCK_EX); print(flush=True); input()"
-    )
-    with subprocess.Popen([sys.executable, "-c", holder], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as rpm:
-        rpm.stdout.readline()
-        assert not manager.monitor(node, OperationResult(OcfCode.NOT_RUNNING, exit_reason="the unit failed: signal"))
+    with locked(lock):
+        assert not manager.monitor(node, CRASHED)
         assert manager.monitor(node) and not node.starts
-        rpm.communicate(b"\n")
     assert manager.monitor(node) and node.starts == 1
 
 
