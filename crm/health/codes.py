@@ -194,7 +194,7 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.REPLICA_UNKNOWN: _data(Evidence.COPY, _LAGS, becomes=_BAD_COPY),
     Code.REPLICA_BANNED: _data(),
     Code.SPLIT_BRAIN: _data(Evidence.STANDBY, becomes=_BAD_COPY),
-    Code.WRITES_SUSPENDED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE),
+    Code.WRITES_SUSPENDED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE, After.STALL),
     Code.LAST_COPY: _data(Evidence.STANDBY, _LAGS),
     Code.DURABILITY_LOWERED: _of_keeper(Impact.DATA, after=After.ABSENCE | After.START),
     # These data are safe, and wait for a person.
@@ -296,6 +296,7 @@ _BY_CONDITION: Final[Mapping[tuple[str, str], Row]] = {
     (Code.FILES_NOT_COPIED, "not-copied"): _data(Evidence.CHECK, After.DISK),
     (Code.DAEMON_DOWN, "no-supervisor"): replace(ROWS[Code.DAEMON_DOWN], evidence=Evidence.CHECK, check="node"),
     (Code.CONDITION_UNMET, "keepalived"): replace(ROWS[Code.CONDITION_UNMET], check="holder"),
+    (Code.CONDITION_UNMET, "being-upgraded"): replace(ROWS[Code.CONDITION_UNMET], after=After.STALL),
     (Code.SPARE_UNABLE, "probe"): replace(ROWS[Code.SPARE_UNABLE], evidence=Evidence.PROBE),
     (Code.REPLICA_BEHIND, "no-source"): _data(Evidence.SERVICE, _LAGS),
     (Code.FILES_NOT_COPIED, "primary"): _data(Evidence.STANDBY, After.DISK),

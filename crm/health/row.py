@@ -134,6 +134,8 @@ class After(Flag):
     """Its copy has just been started, and catches up."""
     CATCHING_UP = auto()
     """Some copy catches up."""
+    STALL = auto()
+    """Its service is down for the wait that it describes (`crm.health.stalls`)."""
 
 
 class InUpdate(Enum):

@@ -59,6 +59,10 @@ class Upkeep:
     def obstacles(self, resource: str) -> list[HostProblem]:
         return self._cared[resource].duty.obstacles() if resource in self._cared else []
 
+    def package_waits(self) -> dict[str, str]:
+        standing = ((name, each) for name, cared in self._cared.items() for each in cared.duty.standing.values())
+        return {name: each.cause for name, each in standing if each.code is Unmet.BEING_UPGRADED}
+
     def close(self) -> None:
         for resource in list(self._cared):
             self._forget(resource)

@@ -194,7 +194,7 @@ def look(state: State) -> str:
     """Return the name of the style for the state of a resource."""
     if state in _RUNNING:
         return "promoted" if state is State.PROMOTED else "good"
-    return "down" if state is State.FAILED else "busy"
+    return "down" if state in (State.FAILED, State.WAITING) else "busy"
 
 
 def node_look(node: NodeStatus) -> str:

@@ -156,6 +156,10 @@ class LocalExecutor:
         """Return what other managers of this machine do to a resource."""
         return self._upkeep.obstacles(resource) if self._upkeep else []
 
+    def package_waits(self) -> dict[str, str]:
+        """Return the resources whose units wait for a package, each with a sentence."""
+        return self._upkeep.package_waits() if self._upkeep else {}
+
     def forget(self, resource: str, entry_id: str | None) -> None:
         if entry_id is None:
             self._perform(self.core.forget(resource))

@@ -31,6 +31,7 @@ from crm.daemon.observers.health_alerts import HealthAlerts
 from crm.daemon.observers.metrics import Collector, Server
 from crm.daemon.observers.node_health import NodeHealth
 from crm.daemon.observers.node_tests import NodeTests
+from crm.daemon.observers.package_waits import PackageWaits
 from crm.daemon.observers.volume_guard import VolumeGuard
 from crm.daemon.observers.window_checks import WindowChecks
 
@@ -66,6 +67,8 @@ class Observers:
         self._recalling: asyncio.Task[None] | None = None
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
+        self._package_waits = PackageWaits(node)
+        node.journal.listeners.append(self._package_waits.on_record)
         self._volumes = node.executing.guard = VolumeGuard(node)
         self._drbd = DrbdWatch(node, self._volumes.on_copy)
         node.journal.listeners.append(self._drbd.on_record)
@@ -92,6 +95,7 @@ class Observers:
         if self._server is not None:
             await self._server.close()
         await self._window_checks.close()
+        await self._package_waits.close()
         await self._drbd.close()
         await self._volumes.close()
         await self._health.close()

@@ -24,10 +24,13 @@ from crm.core.controller.messages import Changes
 from crm.daemon.base import clock
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.node.assembly import Node
+from crm.health import stalls
 from crm.policy.replicas import drbd_states, records
 from crm.policy.replicas.drbd_states import Copy
 
-INTERVAL_S: Final = 5.0
+INTERVAL_S: Final = stalls.DRBD_POLL_MS / 1000
+SUSPENDED_S: Final = 1.0
+"""The interval while DRBD holds back writes. That is an outage, which ends with the next answer."""
 LIMIT_MS: Final = 20_000
 """Time for DRBD's answer."""
 _AGENT: Final = AgentId.parse(records.DRBD)
@@ -62,13 +65,16 @@ class DrbdWatch:
             active = self._node.executing.core.active_parameters(_AGENT)
             devices = {name.partition(":")[0]: given.get("drbd_resource", "") for name, given in active.items()}
             watched.update(devices)
+            interval_s = INTERVAL_S
             for resource in sorted(watched):
                 copy = await _ask(devices[resource]) if devices.get(resource) else None
                 self._on_copy(resource, devices.get(resource, ""), copy)
+                if copy is not None and copy.state is drbd_states.State.SUSPENDED:
+                    interval_s = SUSPENDED_S
                 if await self._publish(resource, copy) and resource not in devices:
                     watched.remove(resource)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(INTERVAL_S if watched else None):
+                async with asyncio.timeout(interval_s if watched else None):
                     await self._due.wait()
 
     async def _publish(self, resource: str, copy: Copy | None) -> bool:

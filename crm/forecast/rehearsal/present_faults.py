@@ -23,7 +23,8 @@ def services_down(present: ClusterState, idle: ClusterState) -> tuple[str, ...]:
 
 
 def _subjects(state: ClusterState, *wanted: Health) -> set[str]:
-    return {each.id for each in services(of_state(state, state.cib, None, causes=False)) if health(each) in wanted}
+    status = of_state(state, state.cib, None, causes=False, stalls=False)
+    return {each.id for each in services(status) if health(each) in wanted}
 
 
 def handicaps(state: ClusterState, start: Stage, votes: Votes) -> Iterator[str]:

@@ -304,7 +304,7 @@ class _Look:
 
     @cached_property
     def _status(self) -> ClusterStatus:
-        return of_state(self._state, self.cib, None)
+        return of_state(self._state, self.cib, None, stalls=False)
 
     @cached_property
     def _counted(self) -> dict[tuple[str, str], int]:

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from crm.health.availability.from_events import Kind, State
+from crm.health.availability.from_events import FOREVER_MS, Kind, State
 from crm.health.availability.record import Evidence
 from crm.health.availability.recorder import Onset, Sighting
 
@@ -18,6 +18,8 @@ KEPT_MS: Final = 120_000
 """Time after its end for which a gap waits to be told."""
 AFTER_A_CHANGE_MS: Final = 60_000
 """A stop without a known reason counts as planned for so long after a person has changed the configuration."""
+SHORT_STALL_MS: Final = 10_000
+"""A shorter stall is only recorded. DRBD has one whenever it loses its peer, and a small package at each upgrade."""
 UNSTEADY_FAULTS: Final = 3
 UNSTEADY_MS: Final = 600_000
 
@@ -36,10 +38,16 @@ class Downtime:
     """Whether this member has not seen its beginning."""
     earlier: Onset | None = None
     """Its true beginning, if that was before the cluster noticed the fault at `begin_ms`."""
+    stalled: bool = False
+    """Whether it has only waited, without a failure (`crm.health.stalls`)."""
 
     @property
     def onset(self) -> Onset:
         return Onset(self.begin_ms, self.begin_ms).earliest(self.earlier)
+
+    def is_worth_telling(self, now_ms: int) -> bool:
+        is_short = self.stalled and (self.end_ms or now_ms) - self.begin_ms < SHORT_STALL_MS
+        return self.certain and bool(self.fault) and not is_short
 
 
 class Downtimes:
@@ -47,8 +55,11 @@ class Downtimes:
 
     def __init__(self) -> None:
         self._gaps: dict[str, Downtime] = {}
-        self._up: set[str] = set()
+        self._up: dict[str, int] = {}
+        """Since when each primitive that is up has been so."""
         self._faults: dict[str, deque[int]] = {}
+        self._stalled_ms: dict[str, int] = {}
+        """When the last stall of each primitive has ended."""
         self._changed_ms = 0
 
     def on_change(self, now_ms: int) -> None:
@@ -61,35 +72,42 @@ class Downtimes:
         evidence = sighting.evidence
         if evidence is Evidence.DELETED:
             self.forget([part])
-            self._up.discard(part)
+            self._up.pop(part, None)
             self._faults.pop(part, None)
+            self._stalled_ms.pop(part, None)
             return
+        if sighting.stalled or self._stalled_ms.get(part) == FOREVER_MS:
+            self._stalled_ms[part] = FOREVER_MS if sighting.stalled else now_ms
         gap, was_up = next(iter(self.of([part], now_ms)), None), part in self._up
         if evidence.state is State.UP:
-            self._up.add(part)
-            if gap is not None and gap.certain and gap.fault:
+            self._up.setdefault(part, now_ms)
+            if gap is not None and gap.is_worth_telling(now_ms):
                 self._gaps[part] = replace(gap, end_ms=gap.end_ms or now_ms)
             else:
                 self.forget([part])
             return
-        self._up.discard(part)
+        self._up.pop(part, None)
         self._note_down(part, gap, sighting, now_ms, was_up=was_up)
 
     def _note_down(self, part: str, gap: Downtime | None, sighting: Sighting, now_ms: int, *, was_up: bool) -> None:
         evidence, why, loss = sighting.evidence, sighting.why, sighting.loss
         fault, begin_ms = _fault(sighting, was_up=was_up), loss.since_ms if loss else now_ms
-        if was_up and fault:
+        if was_up and fault and not sighting.stalled:
             self._faults.setdefault(part, deque(maxlen=UNSTEADY_FAULTS)).append(now_ms)
         if gap is None:
             planned = why.kind is Kind.CHANGE or self.follows_change(now_ms)
             gap = Downtime(begin_ms, planned=planned, found_down=not was_up)
         if fault and not gap.fault:
-            gap = Downtime(begin_ms, fault=fault, crashed=why.kind is Kind.FAILURE)
+            gap = Downtime(begin_ms, fault=fault, crashed=why.kind is Kind.FAILURE, stalled=sighting.stalled)
         if sighting.onset is not None:
             earlier = sighting.onset.earliest(gap.earlier)
             gap = replace(gap, earlier=earlier, fault=fault if sighting.unfit else gap.fault)
         if fault or not gap.end_ms:
-            self._gaps[part] = replace(gap, end_ms=0, certain=gap.certain or evidence.state is State.DOWN)
+            certain, stalled = (
+                gap.certain or evidence.state is State.DOWN,
+                gap.stalled and (sighting.stalled or not fault),
+            )
+            self._gaps[part] = replace(gap, end_ms=0, certain=certain, stalled=stalled)
 
     def of(self, parts: Iterable[str], now_ms: int) -> list[Downtime]:
         """Return the gaps of these primitives, oldest first."""
@@ -97,10 +115,18 @@ class Downtimes:
         recent = (each for each in found if not each.end_ms or now_ms - each.end_ms < KEPT_MS)
         return sorted(recent, key=lambda each: each.begin_ms)
 
+    def back_ms(self, parts: Iterable[str]) -> int:
+        """Return when the last of these primitives came up; 0 if none is up."""
+        return max((self._up.get(part, 0) for part in parts), default=0)
+
     def is_unsteady(self, parts: Iterable[str], now_ms: int) -> bool:
         """Return whether one of these primitives keeps failing."""
         times = (self._faults.get(part, ()) for part in parts)
         return any(sum(now_ms - at_ms < UNSTEADY_MS for at_ms in each) >= UNSTEADY_FAULTS for each in times)
+
+    def has_stalled(self, parts: Iterable[str], now_ms: int) -> bool:
+        """Return whether one of these primitives stalls, or has done so lately."""
+        return any(now_ms - self._stalled_ms[part] < KEPT_MS for part in parts if part in self._stalled_ms)
 
     def forget(self, parts: Iterable[str]) -> None:
         for part in parts:
@@ -111,6 +137,6 @@ def _fault(sighting: Sighting, *, was_up: bool) -> str:
     """Return the accident that a sighting shows; "" if it may be planned."""
     if sighting.loss is not None and not sighting.unfit:
         return f"{sighting.loss.node} was lost"
-    if sighting.unfit or sighting.why.kind is Kind.FAILURE:
+    if sighting.unfit or sighting.stalled or sighting.why.kind is Kind.FAILURE:
         return sighting.why.text
     return "the cluster had no quorum" if was_up and sighting.evidence is Evidence.CUT_OFF else ""

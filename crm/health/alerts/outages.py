@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from crm.health.alerts.downtimes import Downtime, Downtimes
+from crm.health.alerts.downtimes import SHORT_STALL_MS, Downtime, Downtimes
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.incidents import Incident, Incidents
 from crm.health.alerts.planned_work import LASTING_MS, PLANNED_MS, PlannedWork
@@ -34,6 +34,10 @@ RESUMED_MS: Final = 60_000
 
 def _key(service: str) -> Identity:
     return Identity(Code.SERVICE_DOWN, service)
+
+
+def _patience_with(fault: Downtime, idle: bool) -> int:
+    return SHORT_STALL_MS if fault.stalled else 0 if idle else BUSY_MS
 
 
 def _onset(gaps: Sequence[Downtime], at_ms: int) -> Onset:
@@ -109,7 +113,7 @@ class Outages:
         key, gaps = _key(service.id), self._gaps_of(service)
         fault = next((each for each in gaps if each.fault and (each.certain or service.state == "down")), None)
         if fault is not None and (fault.end_ms or service.state != "up"):
-            since_ms, patience_ms = fault.begin_ms, 0 if idle else BUSY_MS
+            since_ms, patience_ms = fault.begin_ms, _patience_with(fault, idle)
         elif service.state == "down":
             since_ms = self._timers.since("present", key)
             failed = bool(service.failure) and (not gaps or service.failed_s >= gaps[0].begin_ms // 1000)
@@ -157,6 +161,9 @@ class Outages:
             )
             if any(map(self._lacks_needs, own)):
                 return True
+        if After.STALL in problem.identity.row.after:
+            parts = (part for each in picture.services if each.id == problem.service for part in each.parts.split())
+            return self._gaps.has_stalled(parts, self._timers.now_ms)
         if problem.code != Code.OPERATION_FAILED:
             return False
         for service in picture.services:
@@ -179,7 +186,8 @@ class Outages:
         elif self._is_back(service, idle):
             seen_ms = self._timers.since("gone", incident.key)
             gaps = self._gaps_of(service)
-            end_ms = max((each.end_ms for each in gaps), default=seen_ms)
+            back_ms = self._gaps.back_ms(service.parts.split())
+            end_ms = back_ms if back_ms > incident.begin_ms else seen_ms
             unsteady = self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms)
             if self._timers.has_lasted(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
                 took = _length(gaps, incident.begin_ms, end_ms)

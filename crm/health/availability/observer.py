@@ -17,7 +17,7 @@ from crm.cib.records import lapses, node_faults
 from crm.core.controller import membership, properties, status
 from crm.core.controller.status import reading
 from crm.core.events import words
-from crm.health import absence
+from crm.health import absence, stalls
 from crm.health.availability import services
 from crm.health.availability.fault_onsets import FaultOnsets
 from crm.health.availability.from_events import Kind, Reasons, Why, ended_by
@@ -129,7 +129,12 @@ class AvailabilityObserver:
                     self._changed_nodes.add(update.node_id)
                 case status.Attributes():
                     self._reconfigured |= update.replace or "maintenance" in update.values
-                    self._changed_attributes.add(update.node_id)
+                    if (
+                        update.replace
+                        or node_faults.ATTRIBUTE in update.values
+                        or any(map(stalls.concerns, update.values))
+                    ):
+                        self._changed_attributes.add(update.node_id)
                 case status.NodeState():
                     self._regrouped = True
 
@@ -190,12 +195,14 @@ class AvailabilityObserver:
             yield
         # This comes last, because a fencing erases a node's faults together with the instances that they explain.
         for node_id in reporting:
-            self._read_attributes(now, node_id)
+            due.update(self._read_attributes(now, node_id))
 
-    def _read_attributes(self, now: Situation, node_id: str) -> None:
+    def _read_attributes(self, now: Situation, node_id: str) -> set[str]:
+        """Read what a node says about itself. Return the services that have to be judged again."""
         node, attributes = status.node_name(now.document, node_id), status.transient_attributes(now.document, node_id)
         if node in now.group or not self._sight.instances_on(node):
             self._faults.note(node, node_faults.read(attributes), self._read_ms)
+        return self._sight.note_stalls(node, stalls.read(node, attributes), self._read_ms)
 
     def _marked(self, now: Situation) -> Iterator[tuple[str, str, _Element | None]]:
         nodes, instances, self._changed_nodes, self._changed = self._changed_nodes, self._changed, set(), set()

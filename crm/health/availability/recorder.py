@@ -49,6 +49,8 @@ class Sighting(NamedTuple):
     """When it has stopped working, if that was before anybody noticed."""
     unfit: bool = False
     """Whether a fault of its node's disk or network has ended it."""
+    stalled: bool = False
+    """Whether it passes its monitors, but serves nobody (`crm.health.stalls`)."""
 
 
 Listener = Callable[[str, Sighting], None]

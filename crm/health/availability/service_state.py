@@ -18,6 +18,7 @@ from crm.health.availability.from_events import Kind, Why
 from crm.health.availability.record import Evidence
 from crm.health.availability.recorder import Loss, Onset, Sighting
 from crm.health.availability.services import Services
+from crm.health.stalls import Stall
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -91,6 +92,8 @@ class ServiceState:
         self._roles: dict[str, dict[tuple[str, str], Role]] = {}
         self._on: dict[str, set[str]] = {}
         self._endings: dict[str, Ending] = {}
+        self._stalls: dict[str, dict[str, Ending]] = {}
+        """By node and service."""
 
     def instances_on(self, node: str) -> frozenset[str]:
         return frozenset(self._on.get(node, ()))
@@ -99,12 +102,26 @@ class ServiceState:
         return instance in self._on.get(node, ())
 
     def places(self, service: str, *, watched: bool) -> set[str]:
-        """Return the nodes on which a service serves. `watched`: leave out those where it is in maintenance."""
+        """Return the nodes on which a service serves. `watched`: leave out those with a maintenance or a stall."""
         services, known = self.services, self._roles.get(service, {}).items()
         if watched and (services.all_unwatched or service in services.unwatched):
             return set()
         nodes = {node for (node, _), role in known if role is not Role.UNSEEN and self._may_serve(service, role)}
-        return set(filter(self.is_heard, nodes - services.unwatched_nodes if watched else nodes))
+        if watched:
+            nodes = {node for node in nodes - services.unwatched_nodes if not self._is_stalled(node, service)}
+        return set(filter(self.is_heard, nodes))
+
+    def _is_stalled(self, node: str, service: str) -> bool:
+        return service in self._stalls.get(node, ())
+
+    def note_stalls(self, node: str, stalls: Mapping[str, Stall], now_ms: int) -> set[str]:
+        """Take the present stalls of a node. Return the services whose stall has begun or ended."""
+        before = self._stalls.get(node, {})
+        self._stalls[node] = {
+            service: before.get(service) or Ending(Why(Kind.NODE, each.cause), Onset(now_ms - each.doubt_ms, now_ms))
+            for service, each in stalls.items()
+        }
+        return before.keys() ^ stalls.keys()
 
     def has_failed(self, service: str) -> bool:
         return Role.FAILED in self._roles.get(service, {}).values()
@@ -144,9 +161,7 @@ class ServiceState:
         heard = {node for node, role in places if role is not Role.UNSEEN and self.is_heard(node)}
         if watched := heard - services.unwatched_nodes:
             self.forget(service)
-            return Sighting(
-                Evidence.SEEN_UP if members.me in watched else Evidence.REPORTED_UP, last_served.on(watched)
-            )
+            return self._of_running(service, watched)
         if heard:
             return _MAINTENANCE
         nodes = sorted({node for node, _ in places})
@@ -165,6 +180,15 @@ class ServiceState:
         evidence = certain if members.quorate else Evidence.LEFT_DOWN
         why, onset, unfit = self._endings.get(service, _NOT_RUNNING)
         return Sighting(evidence, why, loss, onset, unfit)
+
+    def _of_running(self, service: str, nodes: set[str]) -> Sighting:
+        members = self.members
+        if serving := {node for node in nodes if not self._is_stalled(node, service)}:
+            evidence = Evidence.SEEN_UP if members.me in serving else Evidence.REPORTED_UP
+            return Sighting(evidence, last_served.on(serving))
+        stall = self._stalls[min(nodes)][service]
+        evidence = Evidence.SEEN_DOWN if members.complete else Evidence.INFERRED_DOWN
+        return Sighting(evidence, stall.why, onset=stall.onset, stalled=True)
 
     def is_heard(self, node: str) -> bool:
         """Return whether a node's results arrive. A remote node needs its connection, which has the node's name."""

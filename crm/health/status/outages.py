@@ -15,10 +15,11 @@ from crm.admin.commands.resources import Cleanup, Clear
 from crm.health.absence import requests_for
 from crm.health.finding import Finding
 from crm.health.remedy import Step, on_nodes
-from crm.health.row import Effect, Health, Level
+from crm.health.row import After, Effect, Health, Level
 from crm.health.status.model import (
     ON_LOST_NODE,
     REJOINING,
+    STALLED,
     Cause,
     ClusterStatus,
     Failure,
@@ -64,6 +65,8 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     down = causes_first(status, down)
     first = culprit(status, down[0])
     parts = {leaf.id for leaf in leaves(first)} | {first.id}
+    if stalled := _stall(status, down, first, parts):
+        return stalled
     failures, cause = failures_of(status, [first]), cause_of(status, first.id)
     unknown = {node for leaf in leaves(first) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
     lost = [node for node in status.nodes if node.name in cause.nodes or node.name in unknown]
@@ -115,6 +118,18 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     return Headline(
         Health.DOWN, f"{names_of(down)} {verb} down", reason.rstrip("."), since, down[0].id, steps, to_start
     )
+
+
+def _stall(
+    status: ClusterStatus, down: Sequence[ResourceStatus], first: ResourceStatus, parts: set[str]
+) -> Headline | None:
+    """Return the headline if the first service only waits. Its earlier failures have nothing to do with that."""
+    stalled = next((leaf for leaf in leaves(first) if STALLED in leaf.flags), None)
+    if stalled is None or any(leaf.state is State.FAILED for leaf in leaves(first)):
+        return None
+    told = next((each for each in status.found if After.STALL in each.row.after and each.subject in parts), None)
+    text = f"{names_of(down)} {'is' if len(down) == 1 else 'are'} down"
+    return Headline(Health.DOWN, text, stalled.reason, about=down[0].id, steps=steps_of(told))
 
 
 def culprit(status: ClusterStatus, service: ResourceStatus) -> ResourceStatus:

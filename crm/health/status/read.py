@@ -50,11 +50,17 @@ def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> C
 
 
 def of_state(
-    state: ClusterState, cib: etree._Element, overview: Mapping[str, Any] | None, *, causes: bool = True
+    state: ClusterState,
+    cib: etree._Element,
+    overview: Mapping[str, Any] | None,
+    *,
+    causes: bool = True,
+    stalls: bool = True,
 ) -> ClusterStatus:
     """Return the same as `read`, for a caller that has already unpacked the CIB.
 
     `causes`: False for a caller that needs no sentences. That saves the forecasts which find the cause of an outage.
+    `stalls`: False for a caller that judges a change. A wait for a package or for DRBD is not its result.
     """
     now, live = state.now, overview is not None
     about: Mapping[str, Any] = overview or {}
@@ -62,7 +68,7 @@ def of_state(
     # A file without a status has no quorum attribute. That is no reason for alarm.
     quorate = bool(quorum.get("quorate")) if live else state.quorate or cib.get("have-quorum") is None
     dc = about.get("dc") if live else (state.dc_node.name if state.dc_node is not None else "")
-    tree = Resources(state, complete=causes and not about.get("restricted"))
+    tree = Resources(state, complete=causes and not about.get("restricted"), with_stalls=stalls)
     resources = tuple(tree.read())
     down = [each.id for each in resources if health(each) is Health.DOWN]
     results = Results(state, about)

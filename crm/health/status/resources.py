@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING, Final
 from crm.admin.commands.nodes import Ready
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs import migrations
+from crm.health import stalls
 from crm.health.row import Health
 from crm.health.status.model import (
     NONE_PROMOTED,
     ON_LOST_NODE,
     SEVERAL_NODES,
     SINCE,
+    STALLED,
     RepeatsFailure,
     ResourceStatus,
     State,
@@ -82,11 +84,12 @@ _MAX_REASONS: Final = 2
 class Resources:
     """Reads the resource tree, with the reasons why resources do not run.
 
-    `complete`: False if access control hides a part of the CIB.
+    `complete`: False if access control hides a part of the CIB. `with_stalls`: see `crm.health.status.read.of_state`.
     """
 
-    def __init__(self, state: ClusterState, *, complete: bool = True) -> None:
+    def __init__(self, state: ClusterState, *, complete: bool = True, with_stalls: bool = True) -> None:
         self._state = state
+        self._stalls = {node.name: stalls.read(node.name, node.attributes) for node in state.nodes if with_stalls}
         self._complete = complete
         self._staying = [each for each in migrations.failures(state) if migrations.stays(each)]
 
@@ -157,17 +160,24 @@ class Resources:
         if not nodes and rsc.pending_operation in _PENDING and rsc.pending_node is not None:
             nodes = [rsc.pending_node.name]
         shown = self._state_of(rsc)
-        reason = self._reason(rsc) if shown is State.STOPPED else ""
+        reason, flags = self._reason(rsc) if shown is State.STOPPED else "", self._flags(rsc)
+        if shown in (State.STARTED, State.PROMOTED) and (stall := self._stall(rsc)):
+            shown, reason, flags = shown if shown is State.PROMOTED else State.WAITING, stall.cause, (*flags, STALLED)
         return ResourceStatus(
             name or (rsc.id if rsc.unique else rsc.config_id),
             "primitive",
             rsc.agent,
             shown,
             tuple(sorted(nodes, key=name_key)),
-            self._flags(rsc),
+            flags,
             reason,
             since=self._stops.get(rsc.config_id, 0) if shown is State.STOPPED else 0,
         )
+
+    def _stall(self, rsc: Primitive) -> stalls.Stall | None:
+        """Return why an instance serves nobody. What a lost node has last said is not known to hold."""
+        heard = (self._stalls.get(node.name, {}) for node in rsc.active_nodes if not _is_lost(node))
+        return next((each[rsc.config_id] for each in heard if rsc.config_id in each), None)
 
     @cached_property
     def _stops(self) -> dict[str, int]:

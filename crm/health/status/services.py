@@ -7,13 +7,14 @@ from dataclasses import dataclass, fields
 from typing import Final
 
 from crm.health.row import Health
-from crm.health.status.model import NONE_PROMOTED, ON_LOST_NODE, ClusterStatus, ResourceStatus, State
+from crm.health.status.model import NONE_PROMOTED, ON_LOST_NODE, STALLED, ClusterStatus, ResourceStatus, State
 from crm.policy.reasons.words import listed
 
 FENCING: Final = "stonith:"
 MAX_NAMED: Final = 3
 """Maximum number of services that a sentence names. The others are counted."""
 BUSY: Final = frozenset((State.STARTING, State.STOPPING, State.MIGRATING, State.PROMOTING, State.DEMOTING))
+_BROKEN: Final = frozenset((State.FAILED, State.WAITING))
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,15 +111,17 @@ def _own_health(read: ResourceStatus) -> Health:
         return Health.BUSY if states & BUSY else Health.DOWN
     if State.DEMOTING in states and State.PROMOTED not in states:
         return Health.BUSY  # Its standbys serve nobody.
+    if State.PROMOTED in states and all(STALLED in leaf.flags for leaf in leaves(read) if leaf.state is State.PROMOTED):
+        return Health.DOWN
     if read.kind in ("clone", "bundle"):
         parts = {health(child) for child in read.children}
         if Health.GOOD in parts:
             # An anonymous clone often runs on some nodes only. Numbered instances are all meant to run.
             numbered = read.kind == "bundle" or "unique" in read.flags
-            return Health.WARNING if State.FAILED in states or (numbered and Health.DOWN in parts) else Health.GOOD
+            return Health.WARNING if states & _BROKEN or (numbered and Health.DOWN in parts) else Health.GOOD
     if states & BUSY:
         return Health.BUSY
-    if State.FAILED in states or any(ON_LOST_NODE in leaf.flags for leaf in leaves(read)):
+    if states & _BROKEN or any(ON_LOST_NODE in leaf.flags for leaf in leaves(read)):
         return Health.DOWN
     off = [leaf for leaf in leaves(read) if leaf.state is State.STOPPED]
     if not off:

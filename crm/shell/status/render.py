@@ -20,7 +20,17 @@ from crm.health.row import Level
 from crm.health.status import last_served
 from crm.health.status.conditions import age_text
 from crm.health.status.headline import shown_notices
-from crm.health.status.model import Ban, ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
+from crm.health.status.model import (
+    STALLED,
+    Ban,
+    ClusterStatus,
+    Failure,
+    Fencing,
+    NodeStatus,
+    Notice,
+    ResourceStatus,
+    State,
+)
 from crm.shell.status.fold import Folded, fold
 
 WIDE: Final = 84
@@ -36,6 +46,7 @@ _STYLES: Final = {
     State.UNPROMOTED: "green",
     State.STOPPED: "yellow",
     State.FAILED: "bold red",
+    State.WAITING: "bold red",
     State.STARTING: "cyan",
     State.STOPPING: "cyan",
     State.MIGRATING: "cyan",
@@ -259,7 +270,7 @@ def _place(read: ResourceStatus) -> str:
 def _mark(read: ResourceStatus, glyphs: Glyphs) -> str:
     if read.kind in ("group", "clone", "bundle"):
         return " "
-    if read.state is State.FAILED:
+    if read.state is State.FAILED or STALLED in read.flags:
         return glyphs.bad
     if read.state is State.PROMOTED:
         return glyphs.promoted

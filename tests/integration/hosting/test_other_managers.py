@@ -119,10 +119,14 @@ def test_a_package_that_stops_its_unit_is_awaited_and_one_that_does_not_is_repor
 
     hosts.sh("n1", f"systemd-run --unit=upgrade dpkg -i {second}")
     hosts.wait(lambda: findings(hosts, "condition-unmet", "the package teller is being installed"), "no finding")
+    hosts.wait(lambda: findings(hosts, "service-down", "the package teller is being installed"), "no outage")
+    assert "Waiting" in hosts.sh("n2", "crm status", None)
     assert hosts.sh("n1", "systemctl is-active teller", None) == "inactive"
     hosts.sh("n1", "touch /run/go")
     hosts.wait(lambda: page(hosts, "n2", url) == "2", "the new version does not serve")
     hosts.wait(lambda: not findings(hosts, "condition-unmet", "teller is being"), "the finding stays")
+    assert not findings(hosts, "service-down", "teller")
+    assert "the package teller is being installed" in hosts.sh("n2", "crm availability teller")
 
     hosts.sh("n1", f"dpkg -i {third}")
     hosts.wait(lambda: findings(hosts, "program-replaced", "systemctl restart teller.service"), "no finding")
@@ -132,6 +136,21 @@ def test_a_package_that_stops_its_unit_is_awaited_and_one_that_does_not_is_repor
 
     hosts.sh("n1", "systemctl kill -s KILL teller")  # dpkg has only just worked, but not on this package.
     hosts.wait(lambda: failures(hosts, "teller"), "the crash is no failure")
+    hosts.sh("n1", "crm --wait resource cleanup teller")
+
+    hosts.wait(lambda: page(hosts, "n2", url), "no page")
+    home = next(each for each in ("n1", "n2") if hosts.sh(each, "systemctl is-active teller", None) == "active")
+    script = "/var/lib/dpkg/info/teller.postinst"
+    hosts.sh(home, f"dpkg --unpack {third}; printf '#!/bin/sh\\nsystemctl stop teller; sleep 2; exit 1\\n' > {script}")
+    hosts.sh(home, f"chmod +x {script}; ! dpkg --configure teller")
+    hosts.wait(lambda: page(hosts, "n2", url), "the unit stays down after the failed upgrade")
+    assert not failures(hosts, "teller")
+    holder = "import fcntl, signal; fcntl.lockf(file := open('/var/lib/dpkg/lock-frontend', 'w'), fcntl.LOCK_EX); signal.pause()"
+    hosts.sh(home, f'systemd-run --unit=apt python3 -c "{holder}"')
+    hosts.wait(lambda: "lock-frontend" in hosts.sh(home, "ls -l /proc/$(systemctl show -P MainPID apt)/fd"), "no lock")
+    hosts.sh(home, "systemctl kill -s KILL teller")
+    hosts.wait(lambda: failures(hosts, "teller"), "the lock and the half-configured package excuse the crash")
+    hosts.sh(home, f"systemctl stop apt; rm {script}; dpkg --configure teller")
     hosts.sh("n1", "crm --wait resource stop teller")
 
 

@@ -129,8 +129,15 @@ def test_a_split_brain_is_named_with_a_way_out_that_keeps_the_primary(words: tup
     assert "Resolve the split brain" in found["replica-banned"] and "replica-behind" not in found
 
 
-def test_frozen_writes_are_a_finding() -> None:
-    assert "all writes on n1" in mirror("suspended", "disconnected").findings()["writes-suspended"]
+def test_frozen_writes_are_an_outage() -> None:
+    found = mirror("suspended", "disconnected").findings()
+    assert "all writes on n1" in found["writes-suspended"]
+    assert "datas is down: DRBD holds back all writes on n1" in found["service-down"]
+    assert "drbdadm status r0" in found["service-down"]
+
+
+def test_a_frozen_spare_is_no_outage() -> None:
+    assert "service-down" not in mirror("disconnected", "suspended").findings()
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,48 @@
+"""Finds the resources that pass their monitors, but serve nobody while their node waits for something else.
+
+Theory of operation. A recovery would do harm during such a stall, so the policy engine sees a healthy resource. For the
+clients it is an outage like any other. The node tells it in an attribute. The status and the availability record both
+read it here, so health, alerts and the report agree.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from crm.policy.replicas import drbd_states
+
+PACKAGE_WAITS: Final = "#package-waits"
+"""The node attribute with the primitives whose units wait for a package, and a sentence for each."""
+DRBD_POLL_MS: Final = 5000
+"""Time between two questions to DRBD."""
+
+
+class Stall(NamedTuple):
+    """`doubt_ms`: for how long it may have lasted before its node has told it."""
+
+    cause: str
+    doubt_ms: int = 0
+
+
+def concerns(attribute: str) -> bool:
+    return attribute == PACKAGE_WAITS or attribute.startswith(drbd_states.ATTRIBUTE)
+
+
+def text_of(waits: Mapping[str, str]) -> str | None:
+    """Return the value of `PACKAGE_WAITS`. None: it is to be deleted."""
+    return json.dumps(waits, sort_keys=True) if waits else None
+
+
+def read(node: str, attributes: Mapping[str, str]) -> dict[str, Stall]:
+    """Return the stalls of a node, by the id of the primitive. That of a promotable one counts only for its primary."""
+    found = {
+        name.removeprefix(drbd_states.ATTRIBUTE): Stall(f"DRBD holds back all writes on {node}", DRBD_POLL_MS)
+        for name, value in attributes.items()
+        if value == drbd_states.State.SUSPENDED and name.startswith(drbd_states.ATTRIBUTE)
+    }
+    with suppress(KeyError, ValueError, AttributeError, RecursionError):
+        found |= {name: Stall(f"on {node}, {cause}") for name, cause in json.loads(attributes[PACKAGE_WAITS]).items()}
+    return found
