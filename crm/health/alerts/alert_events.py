@@ -143,7 +143,7 @@ def _resource(record: Record) -> AlertEvent:
     desc = TEXTS.get(rc, "error") if status == 0 else _STATUS.get(status, "Error")
     variables = _variables(
         record,
-        node=record["node"],
+        node=record.get("on") or record["node"],  # A member records the operations of its remote nodes.
         rsc=record["resource"],
         task=record["operation"],
         interval=record["interval_ms"],

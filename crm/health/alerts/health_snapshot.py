@@ -33,6 +33,8 @@ class Service:
     loss: str = ""
     """What its last failover may have lost, and `loss_s` when that was."""
     loss_s: int = 0
+    is_connection: bool = False
+    """Whether it connects a remote node. That node works on while another member takes the connection over."""
 
     @property
     def place(self) -> str:

@@ -36,6 +36,12 @@ def _key(service: str) -> Identity:
     return Identity(Code.SERVICE_DOWN, service)
 
 
+def _first_fault(service: Service, gaps: Sequence[Downtime]) -> Downtime | None:
+    """Return the gap of an accident. For a remote node, the loss of the member that was connected to it is none."""
+    accidents = (each for each in gaps if each.fault and (each.crashed or not service.is_connection))
+    return next((each for each in accidents if each.certain or service.state == "down"), None)
+
+
 def _patience_with(fault: Downtime, idle: bool) -> int:
     return SHORT_STALL_MS if fault.stalled else 0 if idle else BUSY_MS
 
@@ -111,7 +117,9 @@ class Outages:
 
     def _outage(self, service: Service, idle: bool) -> Incident | None:
         key, gaps = _key(service.id), self._gaps_of(service)
-        fault = next((each for each in gaps if each.fault and (each.certain or service.state == "down")), None)
+        fault = _first_fault(service, gaps)
+        if fault is None and service.is_connection and all(each.end_ms for each in gaps):
+            self._gaps.forget(service.parts.split())  # Otherwise, a later failure would join this gap.
         if fault is not None and (fault.end_ms or service.state != "up"):
             since_ms, patience_ms = fault.begin_ms, _patience_with(fault, idle)
         elif service.state == "down":

@@ -143,6 +143,7 @@ def _service(status: ClusterStatus, service: ResourceStatus, all_off: bool, awai
         failure,
         last.when if last else 0,
         awaited=waits,
+        is_connection=any(node.name == service.id for node in status.nodes if node.kind),
     )
 
 

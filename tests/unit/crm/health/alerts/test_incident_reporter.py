@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
-from crm.health.alerts import incidents
+from crm.health.alerts import alert_events, incidents
 from crm.health.alerts.downtimes import Downtimes
 from crm.health.alerts.health_snapshot import Fate, HealthSnapshot, Problem, Service
 from crm.health.alerts.incident_reporter import IncidentReporter
@@ -244,3 +244,37 @@ def test_an_outage_is_not_told_again_while_it_ends_with_the_return_of_quorum(sta
 @pytest.mark.parametrize(("idle", "seconds"), [(True, 1), (False, 11)])
 def test_a_service_that_stays_down_with_quorum_has_its_own_message(idle: bool, seconds: int) -> None:
     assert with_quorum_again().tells(replace(DOWN, idle=idle), seconds)[0].startswith("shop is down, because")
+
+
+REMOTE = Service("r1", "up", "app", "n2", is_connection=True)
+
+
+def with_a_lost_connection() -> Member:
+    dc = Member()
+    dc.sees(Sighting(Evidence.SEEN_DOWN, Why(Kind.NODE, "n1 was fenced"), Loss("n1", dc.now_ms)))
+    assert dc.tells(HealthSnapshot((replace(REMOTE, state="down"),), idle=False), 15) == []
+    return dc
+
+
+def test_a_remote_node_is_not_down_because_its_member_is_lost() -> None:
+    dc = with_a_lost_connection()
+    dc.sees(UP)
+    assert dc.tells(HealthSnapshot((REMOTE,)), 20) == []
+    dc.sees(CRASHED, 4)
+    dc.sees(UP)
+    assert dc.tells(HealthSnapshot((REMOTE,)), 20) == [
+        "r1 is down, because it crashed.",
+        "r1 runs again after 4 s, on n2.",
+    ]
+
+
+def test_a_remote_node_that_no_other_member_reaches_is_down() -> None:
+    down = replace(REMOTE, state="down", reason="n2 cannot start it")
+    assert with_a_lost_connection().tells(HealthSnapshot((down,)), 1) == ["r1 is down, because n2 cannot start it."]
+
+
+def test_the_alert_about_an_operation_on_a_remote_node_names_that_node() -> None:
+    result = {"event": "action_result", "node": "n1", "cause": "", "operation": "start", "resource": "web", "ok": True}
+    result |= {"interval_ms": 0, "rc": 0, "target_rc": 0, "status": 0, "exec_ms": 1}
+    events = [event for each in (result, result | {"on": "r1"}) for event in alert_events.of_record(each, {})]
+    assert [dict(each.variables)["node"] for each in events] == ["n1", "r1"]
