@@ -70,7 +70,7 @@ class HealthAlerts:
         self._alerting = alerting
         self._overview = ClusterMethods(node).overview
         self._incidents, self._gaps = Incidents(), Downtimes()
-        self._narrator = IncidentReporter(self._incidents, self._gaps)
+        self._narrator = IncidentReporter(self._incidents, self._gaps, node.settings.deadtime_ms)
         # A member that starts for the first time has had no accident either.
         self._narrator.work.was_shut_down = not (node.settings.state_dir / AVAILABILITY).exists()
         self._tasks = Tasks(lambda error: _log.error("internal error in alerts: %r", error, exc_info=error))

@@ -37,9 +37,9 @@ _PROVEN: Final = (Evidence.CLUSTER, Evidence.CHECK, Evidence.ANSWER, Evidence.OP
 class IncidentReporter:
     """Writes the incidents while this member is the DC."""
 
-    def __init__(self, incidents: Incidents, gaps: Downtimes) -> None:
+    def __init__(self, incidents: Incidents, gaps: Downtimes, deadtime_ms: int = 0) -> None:
         self.work = PlannedWork(gaps)
-        self.timers = Timers()
+        self.timers = Timers(deadtime_ms)
         self._incidents = incidents
         self._gaps = gaps
         self._outages = Outages(incidents, gaps, self.work, self.timers)
@@ -179,7 +179,7 @@ class IncidentReporter:
 
     def _is_over(self, key: Identity, end_ms: int) -> bool:
         is_fresh = key.row.evidence not in _PROVEN and end_ms < self.work.regrouped_ms + LASTING_MS
-        return self.timers.has_lasted(end_ms, LASTING_MS if is_fresh else STEADY_MS)
+        return self.timers.has_held(end_ms, LASTING_MS if is_fresh else STEADY_MS)
 
 
 def _closing(incident: Incident, fate: Fate, took: str, *, partly: bool) -> str:

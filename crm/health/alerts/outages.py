@@ -197,7 +197,7 @@ class Outages:
             back_ms = self._gaps.back_ms(service.parts.split())
             end_ms = back_ms if back_ms > incident.begin_ms else seen_ms
             unsteady = self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms)
-            if self._timers.has_lasted(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
+            if self._timers.has_held(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
                 took = _length(gaps, incident.begin_ms, end_ms)
                 loss = f" {service.loss}" if service.loss_s * 1000 > incident.begin_ms - STEADY_MS else ""
                 yield incident.ended(end_ms, f"{service.id} runs again after {took}, on {service.nodes}.{loss}")

@@ -16,7 +16,8 @@ STEADY_MS: Final = 5000
 class Timers:
     """`due_ms`: when the next picture is needed, even if nothing happens."""
 
-    def __init__(self) -> None:
+    def __init__(self, deadtime_ms: int = 0) -> None:
+        self._deadtime_ms = deadtime_ms
         self.now_ms = 0
         self.due_ms: int | None = None
         self._before: dict[Hashable, int] = {}
@@ -41,6 +42,10 @@ class Timers:
         if due_ms > self.now_ms:
             self.due_ms = min(due_ms, self.due_ms or due_ms)
         return due_ms <= self.now_ms
+
+    def has_held(self, since_ms: int, length_ms: int) -> bool:
+        """Return whether a repair has lasted. A node that has died since still counts as online for `deadtime`."""
+        return self.has_lasted(since_ms, max(length_ms, STEADY_MS + self._deadtime_ms))
 
 
 def span(length_ms: int) -> str:

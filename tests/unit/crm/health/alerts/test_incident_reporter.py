@@ -27,10 +27,10 @@ CRASHED = Sighting(Evidence.SEEN_DOWN, Why(Kind.FAILURE, "it crashed"))
 
 
 class Member:
-    def __init__(self, now_ms: int = 10**12) -> None:
+    def __init__(self, now_ms: int = 10**12, deadtime_ms: int = 0) -> None:
         self.now_ms = now_ms
         self.incidents, self.gaps = Incidents(), Downtimes()
-        self.narrator = IncidentReporter(self.incidents, self.gaps)
+        self.narrator = IncidentReporter(self.incidents, self.gaps, deadtime_ms)
         self.narrator.work.was_shut_down = True
         self.sent: list[dict[str, str]] = []
         self.sees(UP)
@@ -278,3 +278,22 @@ def test_the_alert_about_an_operation_on_a_remote_node_names_that_node() -> None
     result |= {"interval_ms": 0, "rc": 0, "target_rc": 0, "status": 0, "exec_ms": 1}
     events = [event for each in (result, result | {"on": "r1"}) for event in alert_events.of_record(each, {})]
     assert [dict(each.variables)["node"] for each in events] == ["n1", "r1"]
+
+
+def test_a_node_that_dies_right_after_its_return_stays_missing() -> None:
+    dc, away = Member(deadtime_ms=8000), having(Problem("node-offline", "n2", "warning", "n2 is offline."))
+    dc.narrator.work.lost["n2"] = dc.now_ms
+    assert dc.tells(away, 10) == ["n2 is offline."]
+    assert dc.tells(GOOD, 1 + 8) == dc.tells(away, 10) == []
+    assert dc.tells(GOOD, 14) == ["n2 is no longer missing, after 30 s."]
+
+
+def test_a_service_whose_new_node_dies_at_once_has_one_outage() -> None:
+    dc = Member(deadtime_ms=8000)
+    dc.sees(CRASHED)
+    assert len(dc.tells(DOWN, 2)) == 1
+    dc.sees(UP)
+    assert dc.tells(GOOD, 1 + 8) == []
+    dc.sees(Sighting(Evidence.SEEN_DOWN, loss=Loss("n1", dc.now_ms - 8000)), 2)
+    dc.sees(UP)
+    assert dc.tells(GOOD, 14) == ["shop runs again after 13 s, on n1."]
