@@ -84,6 +84,12 @@ def subject(alert: Mapping[str, str]) -> str:
             return f"{kind}: {desc}"
 
 
+def _remedy(alert: Mapping[str, str]) -> list[str]:
+    """Return the lines of the remedy. A combined message lists its parts there, which its subject may have already."""
+    is_combined, said = alert.get("code") == "several", alert.get("desc", "")
+    return [line for line in alert.get("remedy", "").splitlines() if not (is_combined and line in said)]
+
+
 def _fencing(alert: Mapping[str, str]) -> str:
     """Return the result of a fencing in plain words. `desc` has the form that Pacemaker's agents expect."""
     found = re.fullmatch(
@@ -105,7 +111,7 @@ def details(alert: Mapping[str, str]) -> list[str]:
     if alert.get("kind") != "health":
         return []
     when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(float(alert.get("timestamp_epoch") or time.time())))
-    return [*alert.get("remedy", "").splitlines(), f"Cluster {alert.get('cluster', '')}, {when}"]
+    return [*_remedy(alert), f"Cluster {alert.get('cluster', '')}, {when}"]
 
 
 def message(alert: Mapping[str, str], sender: str, recipients: list[str]) -> EmailMessage:
@@ -253,7 +259,7 @@ def body(alert: Mapping[str, str]) -> bytes:
     It has all variables, without `CRM_alert_` in their names. In addition, `text` is a sentence that describes the
     event. Chats show that field, too, so it calls no channel.
     """
-    text = " ".join((subject(alert), *alert.get("remedy", "").splitlines()))
+    text = " ".join((subject(alert), *_remedy(alert)))
     values: dict[str, str | int] = {"text": _calling_nobody(text)}
     for name, value in sorted(alert.items()):
         values[name] = int(value) if name in _NUMBERS and value.lstrip("-").isdigit() else value

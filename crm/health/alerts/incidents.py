@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import astuple, dataclass, replace
 from typing import Any, Final, NamedTuple
 
+from crm.health.codes import Code
 from crm.health.finding import Identity
 from crm.health.row import Impact
 
@@ -164,7 +165,22 @@ def decode(text: str) -> list[Incident]:
 def next_batch(messages: Sequence[Message]) -> Sequence[Message]:
     """Return the messages for the next call of an agent."""
     groups = _groups(messages)
+    if groups and len(together := _ends_of_one_accident(messages)) > 1:
+        return together
     return groups[0] if 0 < len(groups) <= MAX_SINGLE else messages
+
+
+def _ends_of_one_accident(messages: Sequence[Message]) -> list[Message]:
+    """Return the returns of the services that went down with that of the first message, if that is one of them."""
+    begin_ms = messages[0].incident.begin_ms
+    unopened = {each.incident.key for each in messages if not each.closes}
+    found = [
+        each
+        for each in messages
+        if (each.incident.code, each.state, each.incident.begin_ms) == (Code.SERVICE_DOWN, "resolved", begin_ms)
+        and each.incident.key not in unopened
+    ]
+    return found if messages[0] in found else []
 
 
 def _groups(messages: Sequence[Message]) -> list[list[Message]]:
@@ -206,11 +222,15 @@ def variables(batch: Sequence[Message]) -> dict[str, str]:
     closed = f" Closed without a repair: {counts['closed']}." if counts["closed"] else ""
     impacts = list(Impact)
     ordered = sorted(newest.values(), key=lambda each: (each.closes, impacts.index(each.incident.key.row.impact)))
+    summary = f"New problems: {counts['problem']}. Resolved: {counts['resolved']}.{closed}"
+    lines = _listed(each.text for each in ordered)
+    if len(_ends_of_one_accident(batch)) == len(batch):
+        summary = " ".join(lines)
     return common | {
         "code": "several",
         "subject": "",
-        "desc": f"New problems: {counts['problem']}. Resolved: {counts['resolved']}.{closed}",
-        "remedy": "\n".join((*_listed(each.text for each in ordered), "The present state:  crm status")),
+        "desc": summary,
+        "remedy": "\n".join((*lines, "The present state:  crm status")),
     }
 
 

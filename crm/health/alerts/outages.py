@@ -2,7 +2,8 @@
 
 Theory of operation. An outage is told when the cluster has done what it can, so the message has the final reason. It
 ends when the service has been seen running for a while, so a service that keeps crashing is one incident. The outage of
-a need has one message, which names the services that wait for it.
+a need has one message, which names the services that wait for it. Outages that began in the same moment, as with
+the loss of a node, end together if the cluster brings all of them back.
 
 The patience counts from the moment when the cluster has noticed a fault. The length of an outage counts from the moment
 when the service was last known to work, as in the availability record.
@@ -30,6 +31,8 @@ NOTICED_MS: Final = 15_000
 """Time after the return of a need in which a service's failure still belongs to that outage."""
 RESUMED_MS: Final = 60_000
 """Time after the return of a need in which a service has to work again, if necessary by a restart."""
+TOGETHER_MS: Final = 90_000
+"""Time for which the end of an outage waits for the other services that went down in the same moment."""
 
 
 def _key(service: str) -> Identity:
@@ -183,9 +186,17 @@ class Outages:
 
     def endings(self, picture: HealthSnapshot) -> Iterator[Incident]:
         services = {each.id: each for each in picture.services}
+        accidents: dict[int, list[Incident]] = {}
         for incident in self._incidents.current().values():
             if incident.code == Code.SERVICE_DOWN:
-                yield from self._recovery(incident, services.get(incident.subject), picture.idle)
+                accidents.setdefault(incident.begin_ms, []).append(incident)
+        for together in accidents.values():
+            ends = {each: list(self._recovery(each, services.get(each.subject), picture.idle)) for each in together}
+            others = (services[each.subject] for each, end in ends.items() if not end)
+            is_awaited = any(not picture.idle or each.state == "up" for each in others)
+            found = [each for end in ends.values() for each in end]
+            if found and (not is_awaited or self._timers.has_lasted(min(each.end_ms for each in found), TOGETHER_MS)):
+                yield from found
 
     def _recovery(self, incident: Incident, service: Service | None, idle: bool) -> Iterator[Incident]:
         if service is None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
+from agents.services import alert_senders
 from crm.health.alerts import alert_events, incidents
 from crm.health.alerts.downtimes import Downtimes
 from crm.health.alerts.health_snapshot import Fate, HealthSnapshot, Problem, Service
@@ -297,3 +298,42 @@ def test_a_service_whose_new_node_dies_at_once_has_one_outage() -> None:
     dc.sees(Sighting(Evidence.SEEN_DOWN, loss=Loss("n1", dc.now_ms - 8000)), 2)
     dc.sees(UP)
     assert dc.tells(GOOD, 14) == ["shop runs again after 13 s, on n1."]
+
+
+def after_a_power_cut() -> Member:
+    dc, loss = Member(), Loss("n2", 10**12)
+    for name in "abc":
+        dc.gaps.see(name, UP, dc.now_ms)
+        dc.gaps.see(name, Sighting(Evidence.SEEN_DOWN, loss=loss), dc.now_ms)
+    assert len(dc.tells(three("down", "down", "down", idle=False), 10)) == 3
+    dc.gaps.see("a", UP, dc.now_ms)
+    assert dc.tells(three("up", "busy", "busy", idle=False), 20) == []
+    dc.gaps.see("b", UP, dc.now_ms)
+    return dc
+
+
+def three(*states: str, idle: bool = True) -> HealthSnapshot:
+    services = (Service(name, state, name, "n1") for name, state in zip("abc", states, strict=True))
+    return HealthSnapshot(tuple(services), idle=idle)
+
+
+def test_one_power_cut_ends_with_one_message() -> None:
+    dc = after_a_power_cut()
+    assert dc.tells(three("up", "up", "busy", idle=False), 10) == []
+    dc.gaps.see("c", UP, dc.now_ms)
+    assert dc.tells(three("up", "up", "up"), 4) == []
+    assert dc.tells(three("up", "up", "up"), 1) == [
+        "a runs again after 10 s, on n1. b runs again after 30 s, on n1. c runs again after 40 s, on n1."
+    ]
+    assert (dc.sent[-1]["state"], len(dc.sent[-1]["findings"].split())) == ("resolved", 3)
+    assert dc.sent[-1]["remedy"].count("runs again") == 3, "programs read a combined message there"
+    assert "runs again" not in " ".join(alert_senders.details(dc.sent[-1] | {"kind": "health"}))
+
+
+@pytest.mark.parametrize(("state", "idle", "seconds"), [("down", True, 5), ("busy", False, 70)])
+def test_a_service_that_does_not_return_holds_up_the_others_only_for_a_while(
+    state: str, idle: bool, seconds: int
+) -> None:
+    dc, picture = after_a_power_cut(), three("up", "up", state, idle=idle)
+    assert dc.tells(picture, seconds - 1) == []
+    assert dc.tells(picture, 1) == ["a runs again after 10 s, on n1. b runs again after 30 s, on n1."]
