@@ -6,6 +6,8 @@ what is missing, and announces it. So it is the repair.
 A manager that sets an interface up anew also removes the node's own address for a moment. A repair waits for its
 return. Without it, the agent would choose another interface or prefix, and the node would send from the service's
 address.
+
+A spare gets the same news when somebody adds the address there. It repairs nothing, and only has its check run at once.
 """
 
 from __future__ import annotations
@@ -39,10 +41,14 @@ Address = IPv4Address | IPv6Address
 
 
 class Addresses:
-    """Calls `look` with the id of a watched resource whose monitor should run now."""
+    """Calls `look` with the id of a watched resource whose monitor should run now.
 
-    def __init__(self, look: Callable[[str], None]) -> None:
-        self._look = look
+    `appeared` gets a resource that is stopped here, when one of its addresses is added.
+    """
+
+    def __init__(self, look: Callable[[str], None], appeared: Callable[[str], None] = lambda resource: None) -> None:
+        self._look, self._appeared = look, appeared
+        self._stopped: dict[str, list[Address]] = {}
         self._kernel = LinkEvents(look, addresses=True, heard=self.on_address)
         self._own: dict[str, list[Address]] = {}
         self._with_routes: set[str] = set()
@@ -52,11 +58,19 @@ class Addresses:
 
     def forget(self, resource: str) -> None:
         self._own.pop(resource, None)
+        self._stopped.pop(resource, None)
         self._with_routes.discard(resource)
         self._kernel.forget(resource)
 
     def close(self) -> None:
         self._kernel.close()
+
+    def watch_stopped(self, operation: Operation) -> None:
+        """Watch the addresses of a resource that a stop or a probe has left stopped on this node."""
+        self.forget(operation.resource)
+        self._stopped[operation.resource] = _addresses_of(operation)
+        with suppress(OSError):  # The round of checks remains.
+            self._kernel.watch(operation.resource, "")
 
     async def monitor(self, duty: RepairContext, operation: Operation) -> OperationResult:
         own = self._watch(operation)
@@ -81,7 +95,9 @@ class Addresses:
         now_s = time.monotonic()
         self._missing = {each: at for each, at in self._missing.items() if at > now_s - NETWORK_S}
         self._removals += not is_new
-        if any(address.ip in each for each in self._own.values()):
+        for resource in [name for name, each in self._stopped.items() if is_new and address.ip in each]:
+            self._appeared(resource)
+        if any(address.ip in each for each in (*self._own.values(), *self._stopped.values())):
             return
         if is_new:  # DHCP may bring another one.
             self._missing = {each: at for each, at in self._missing.items() if each.network != address.network}
@@ -97,12 +113,17 @@ class Addresses:
     def _watch(self, operation: Operation) -> list[Address]:
         resource, given = operation.resource, operation.parameters
         if resource not in self._own:
-            own = self._own[resource] = []
-            for text in (given.get("ipv6addr", ""), *(each.ip for each in address_list.read(given))):
-                with suppress(ValueError):
-                    own.append(ip_address(text))
+            own = self._own[resource] = _addresses_of(operation)
             if not own or given.get("routes"):
                 self._with_routes.add(resource)
             with suppress(OSError):  # The monitor's interval remains.
                 self._kernel.watch(resource, "", *(each.packed for each in own))
         return self._own[resource]
+
+
+def _addresses_of(operation: Operation) -> list[Address]:
+    found, given = list[Address](), operation.parameters
+    for text in (given.get("ipv6addr", ""), *(each.ip for each in address_list.read(given))):
+        with suppress(ValueError):
+            found.append(ip_address(text))
+    return found

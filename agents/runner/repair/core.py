@@ -41,7 +41,10 @@ class _Cared:
 
 
 class Upkeep:
-    """The functions take the id of a resource. `holds`, `look` and `tell` are those of `RepairContext`."""
+    """The functions take the id of a resource. `holds`, `look` and `tell` are those of `RepairContext`.
+
+    `appeared` is that of `Addresses`.
+    """
 
     def __init__(
         self,
@@ -50,9 +53,10 @@ class Upkeep:
         holds: Callable[[str], bool],
         look: Callable[[str], None],
         tell: Callable[[str, str], None],
+        appeared: Callable[[str], None] = lambda resource: None,
     ) -> None:
         self._runner, self._run, self._holds, self._look, self._tell = runner, run, holds, look, tell
-        self._addresses = addresses.Addresses(look)
+        self._addresses = addresses.Addresses(look, appeared)
         self._packages = Packages(runner.paths.systemctl, runner.environment)
         self._cared: dict[str, _Cared] = {}
 
@@ -78,7 +82,7 @@ class Upkeep:
             await self._runner.containers.before_start(unit)
             return await self._run(await self._packages.before_start(unit, operation))
         if not operation.interval_ms or operation.action != "monitor":
-            return await self._run(operation)
+            return await self._once(agent, operation)
         if agent in addresses.GONE:
             return await self._addresses.monitor(self._of(operation).duty, operation)
         if agent == _SERVICE_CHECK and self._is_excused(operation):
@@ -93,6 +97,13 @@ class Upkeep:
                 await self._of_container(self._of(operation), operation.parameters.get("name", ""))
         except (EngineError, OSError) as error:  # The service may be well. Its check reports an engine that is not.
             _log.info("the containers of %s were not checked: %s", operation.resource, error)
+        return result
+
+    async def _once(self, agent: AgentId, operation: Operation) -> OperationResult:
+        result = await self._run(operation)
+        is_stopped = (operation.action, result.rc) in (("stop", OcfCode.OK), ("monitor", OcfCode.NOT_RUNNING))
+        if agent in addresses.GONE and is_stopped and operation.resource not in self._cared:
+            self._addresses.watch_stopped(operation)
         return result
 
     def _is_excused(self, check: Operation) -> bool:

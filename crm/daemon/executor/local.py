@@ -81,7 +81,7 @@ class ExecutorHost:
     may_start: Callable[[], Awaitable[bool]] | None = None
     """Returns whether this node still has its storage. It may have to ask the fence devices first."""
     started_by_others: Callable[[str], None] = lambda resource: None
-    """Gets a resource whose unit has started, although it counts as stopped here."""
+    """Gets a resource whose unit has started or whose address was added, although it counts as stopped here."""
     may_repair: Callable[[str], bool] = lambda resource: False
     """Returns whether the cluster still lets this node change a resource (`agents.runner.repair`)."""
 
@@ -103,9 +103,8 @@ class LocalExecutor:
         self._exits = ExitWatch(runner.paths.rsctmp, self._on_exit, self._on_start)
         self._inputs = InputWatch(runner.paths.rsctmp, self._on_exit)
         self._prepared = partial(prepare_operation.run, runner, certify=host.certify, secrets=host.secrets)
-        self._upkeep = (
-            Upkeep(runner, self._prepared, self._holds, self._on_exit, self._tell) if runner.supervises else None
-        )
+        callbacks = self._holds, self._on_exit, self._tell, self._on_start
+        self._upkeep = Upkeep(runner, self._prepared, *callbacks) if runner.supervises else None
         self._running = Tasks(host.broken)
         self._configured: frozenset[str] = frozenset()
 

@@ -74,7 +74,7 @@ class SpareChecking:
         return True
 
     def check_now(self, resource: str) -> None:
-        """Check a resource on this member out of turn, because somebody has started its unit."""
+        """Check a resource on this member out of turn, because somebody has started its unit or added its address."""
         if spare_checks.interval_ms(self._cib.document):
             self._tasks.start(self._check_out_of_turn(resource))
 

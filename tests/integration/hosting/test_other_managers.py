@@ -90,6 +90,22 @@ def test_a_removed_address_returns_in_place_but_not_where_the_cluster_leaves_it_
     assert not has(hosts, home, address)
 
 
+def test_an_address_that_is_moved_by_hand_does_not_stay_on_both_nodes(hosts):
+    address = ip(hosts, 166)
+    hosts.sh("n1", "crm configure property spare-check-interval=1h spare-check-action=recover")
+    hosts.configure(f"primitive moved ocf:vigil:IPaddr params ip={address} op monitor interval=1h timeout=60s\n")
+    hosts.wait_idle("n1")
+    home = hosts.place("moved")
+    hosts.sh(home, f"ip address flush to {address}")
+    hosts.wait(lambda: has(hosts, home, address), "the address does not return")
+    hosts.sh(hosts.other(home), f"ip address add {address}/24 dev eth0")
+    hosts.wait(lambda: "at the same time" in hosts.sh("n1", "crm events --about moved"), "nobody notices the copy")
+    hosts.wait_idle("n1")
+    assert sorted(has(hosts, each, address) for each in ("n1", "n2")) == [False, True]
+    hosts.sh("n1", "crm --wait resource stop moved; crm configure delete moved")
+    hosts.sh("n1", "crm configure property spare-check-interval=15s")
+
+
 def test_a_spare_with_a_closed_port_is_told_at_the_set_up_and_in_the_rounds(hosts):
     unit(hosts, "kiosk", f"ExecStart={SERVER} 8181")
     wall = "nft 'add table inet wall; add chain inet wall in {{ type filter hook input priority 5; }}; add rule inet wall in iif != lo {}'"

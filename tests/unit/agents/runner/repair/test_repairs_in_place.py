@@ -84,6 +84,21 @@ def test_a_repair_waits_for_the_nodes_own_address_and_yields_to_a_stop(node):
     assert node.starts == 1
 
 
+def test_a_spare_notices_only_its_services_address_and_only_until_the_start():
+    async def work():
+        noticed = []
+        addresses = Addresses(lambda _: None, noticed.append)
+        addresses.watch_stopped(ADDRESS)
+        for text, is_new in (("192.0.2.1/24", True), ("192.0.2.9/24", False), ("192.0.2.9/32", True)):
+            addresses.on_address(ip_interface(text), is_new)
+        addresses.forget("ip")
+        addresses.on_address(ip_interface("192.0.2.9/24"), True)
+        addresses.close()
+        return noticed
+
+    assert asyncio.run(work()) == ["ip"]
+
+
 @contextmanager
 def locked(path):
     holder = (
