@@ -81,14 +81,18 @@ def condensed(records: Sequence[Record]) -> list[tuple[Record, list[str]]]:
     """
     found: dict[tuple[str, str, str], tuple[Record, list[str]]] = {}
     for record in records:
-        what = str(record["peer"]) if "peer" in record else words.sentence(record)
-        key = (str(record["event"]), str(record.get("cause", "")), what)
-        if record["event"] not in _COMMON or not record.get("cause"):
-            key = (*key[:2], f"{record.get('node')} {record.get('order')}")
-        _, nodes = found.setdefault(key, (record, []))
+        _, nodes = found.setdefault(line_of(record), (record, []))
         if record["node"] not in nodes:
             nodes.append(str(record["node"]))
     return [(record, sorted(nodes)) for record, nodes in found.values()]
+
+
+def line_of(record: Record) -> tuple[str, str, str]:
+    """Return a key that is the same for the records which `condensed` combines."""
+    event, cause = str(record["event"]), str(record.get("cause", ""))
+    if event not in _COMMON or not record.get("cause"):
+        return event, cause, f"{record.get('node')} {record.get('order')}"
+    return event, cause, str(record["peer"]) if "peer" in record else words.sentence(record)
 
 
 _COMMON: Final = frozenset(("view", "dc", "peer_lost", "peer_late", "peer_deaf", "cib_changed", "fencing_known"))

@@ -88,6 +88,8 @@ _OF_AGENTS: Final = re.compile(r"(?!.*\b(?:standby|maintenance|shutdown|terminat
 """Pattern for attributes that agents renew all the time. It excludes those that people set to move resources."""
 SHOWN_LINES: Final = 3
 """Maximum number of lines of an agent's output in a sentence. The record has all lines."""
+MAX_NAMES: Final = 8
+"""Maximum number of nodes or actions that a sentence lists. The record has all."""
 
 
 def level(record: Record) -> str:
@@ -149,7 +151,10 @@ def fields(record: Record) -> str:
 
 
 def _names(record: Record, key: str) -> str:
-    return ", ".join(str(name) for name in record.get(key, ())) or "nobody"
+    names = [str(name) for name in record.get(key, ())]
+    if len(names) > MAX_NAMES:
+        return f"{', '.join(names[: MAX_NAMES - 1])} and {len(names) - MAX_NAMES + 1} more"
+    return ", ".join(names) or "nobody"
 
 
 def _said(lines: Sequence[str]) -> str:
@@ -165,7 +170,9 @@ def _tail(text: object) -> str:
 
 def _view(record: Record) -> str:
     quorate = "quorate" if record["quorate"] else "not quorate"
-    return f"view {record['id']}: {_names(record, 'members')}; {quorate} ({record['reason']})"
+    # Each member has its own `joined` and `left`. The sentence has to be the same on all, so that it is shown once.
+    members = f"{count} members" if (count := len(record.get("members", ()))) > MAX_NAMES else _names(record, "members")
+    return f"view {record['id']}: {members}; {quorate} ({record['reason']})"
 
 
 def _transition(record: Record) -> str:

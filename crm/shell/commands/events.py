@@ -30,6 +30,10 @@ MAX_SEEN: Final = 50_000
 """Maximum number of records that `--follow` remembers, to show each only once."""
 DEFAULT_LIMIT: Final = 50
 SEARCH_LIMIT: Final = 1000
+MAX_WIDENED: Final = 2000
+"""Maximum number of records that are read to fill the default number of lines."""
+MAX_REPORTERS: Final = 4
+"""Maximum number of nodes that the first column names. More are counted."""
 _STYLES: Final = {words.ERROR: "bold red", words.WARNING: "yellow", words.INFO: ""}
 
 
@@ -125,6 +129,9 @@ def show(
     params = asked.params(follow_on=follow_on)
     parts = _parts(shell, asked.about) if asked.about and not (files or shell.history_file) else []
     answer = _with_parts(shell, params, parts, found(shell, params, files))
+    if not (asked.limit or as_json or follow_on) and (wider := _widened(params, answer["events"])):
+        answer = _with_parts(shell, wider, parts, found(shell, wider, files))
+        answer["events"] = _last_lines(answer["events"])
     _check_names(shell, asked, answer, files)
     if asked.excluded:
         answer["events"] = [each for each in answer["events"] if not re.search(asked.excluded, words.sentence(each))]
@@ -138,6 +145,24 @@ def show(
     if follow_on:
         for fresh in _more(shell, params, parts, answer["events"]):
             printer.show(fresh)
+
+
+def _widened(params: dict[str, Any], records: list[dict[str, Any]]) -> dict[str, Any] | None:
+    """Return a query for more records, if the reports of many nodes have used up the default limit in a few lines."""
+    if params["limit"] != DEFAULT_LIMIT or len(records) < DEFAULT_LIMIT:
+        return None
+    reporters = max(len(nodes) for _, nodes in follow.condensed(records))
+    return {**params, "limit": min(MAX_WIDENED, DEFAULT_LIMIT * reporters)} if reporters > MAX_REPORTERS else None
+
+
+def _last_lines(records: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the records of the last `DEFAULT_LIMIT` lines."""
+    wanted = {follow.line_of(first) for first, _ in follow.condensed(records)[-DEFAULT_LIMIT:]}
+    return [each for each in records if follow.line_of(each) in wanted]
+
+
+def _reporters(nodes: list[str]) -> str:
+    return ",".join(nodes) if len(nodes) <= MAX_REPORTERS else f"{len(nodes)} nodes"
 
 
 def _parts(shell: Shell, name: str) -> list[str]:
@@ -254,7 +279,7 @@ class _Printer:
         # In a pipe each record is one line, however long it is.
         style = style_for(console) if sys.stdout.isatty() or os.environ.get("COLUMNS") else None
         shown = follow.condensed(records)
-        self._width = max([self._width, *(len(",".join(nodes)) for _, nodes in shown)])
+        self._width = max([self._width, *(len(_reporters(nodes)) for _, nodes in shown)])
         for record, nodes in shown:
             at = datetime.fromtimestamp(record["time_ms"] / 1000).astimezone()
             if (day := f"{at:%a %Y-%m-%d}") != self._day:
@@ -262,7 +287,7 @@ class _Printer:
                 console.print(Text(day, "dim"))
             line = Text.assemble(
                 (f"{at:%H:%M:%S}.{at.microsecond // 1000:03d}  ", "dim"),
-                (f"{','.join(nodes):<{self._width}}  ", "cyan"),
+                (f"{_reporters(nodes):<{self._width}}  ", "cyan"),
                 (words.sentence(record), _STYLES[words.level(record)]),
             )
             if record.get("cause") and record["cause"] != self._cause:

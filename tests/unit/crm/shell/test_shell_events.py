@@ -4,6 +4,7 @@ for programs.
 
 from __future__ import annotations
 
+import itertools
 import json
 import time
 from datetime import datetime
@@ -149,3 +150,23 @@ def test_an_invalid_query_is_refused(files: list[str], capsys: pytest.CaptureFix
     assert "cannot read /nowhere" in said(capsys, "--file", "/nowhere", code=1)
     assert "--follow goes on without an end" in said(capsys, "--follow", "--until", "1m", code=1)
     assert "--follow needs a running cluster" in said(capsys, "--file", files[0], "--follow", code=1)
+
+
+def test_the_events_of_32_nodes_fit_on_a_screen(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    names, order, lines = [f"server-{each:02}" for each in range(32)], itertools.count(1), list[str]()
+    for number in range(1, 21):
+        lost, cause = names[number], f"view-{number}.1"
+        others = [each for each in names if each != lost]
+        view = {"id": f"{number}.1", "members": others, "quorate": True, "reason": "31 of 32 votes; majority"}
+        for event, fields in (("peer_lost", {"peer": lost}), ("view", view), ("dc", {"dc": names[0]})):
+            lines += (record(each, next(order), event, cause, **fields) for each in others)
+        lines.append(record(names[0], next(order), "waiting_for", cause, nodes=others))
+    (path := tmp_path / "events").write_text("\n".join(lines))
+    shown = said(capsys, "--file", str(path)).splitlines()[1:]
+    assert len(shown) == 50 and max(map(len, shown)) <= 140
+    assert [" ".join(line.split()[1:-1]) for line in shown[-4:-2]] == [
+        "31 nodes server-20 is lost",
+        "31 nodes view 20.1: 31 members; quorate (31 of 32 votes; majority)",
+    ]
+    assert "server-06 and 24 more" in shown[-1]
+    assert len(said(capsys, "--file", str(path), "--json").splitlines()) == 50
