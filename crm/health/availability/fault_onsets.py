@@ -4,8 +4,8 @@ Theory of operation. A member publishes a fault when it has lasted for a fixed t
 before. So the moment at which a fault appears tells its onset, whatever version the member has. A fault alone is no
 outage, since a frozen disk may thaw. It only dates the outage of a service that ends on that node while it lasts.
 
-The silence of other machines proves nothing about clients. Such a fault counts only while another member is fit, and
-all its time is in doubt.
+The silence of other machines proves nothing about clients. Nor does a fault of something that a service only uses, such
+as the disk of the operating system. Those count only while another member is fit, and all their time is in doubt.
 """
 
 from __future__ import annotations
@@ -38,11 +38,12 @@ class FaultOnsets:
 
     def first(self, node: str, top: str, now_ms: int) -> tuple[Onset, str] | None:
         """Return the onset and the cause of the oldest fault that hits a top-level resource on a node."""
-        found = (
-            (onset._replace(down_ms=now_ms) if fault.inferred else onset, fault.cause)
-            for onset, fault in self._known.get(node, {}).values()
-            if top in fault.holders
-        )
+        found = []
+        for onset, fault in self._known.get(node, {}).values():
+            if top in fault.holders and not fault.inferred:
+                found.append((onset, fault.cause))
+            elif top in fault.users and fault.fit:
+                found.append((onset._replace(down_ms=now_ms), fault.cause))
         return min(found, default=None)
 
 

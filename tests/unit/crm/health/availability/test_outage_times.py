@@ -106,6 +106,12 @@ def test_a_disk_that_hangs_counts_from_its_last_good_probe_and_not_from_the_fenc
     assert site.lengths() == ["43s to 55s"]
 
 
+def test_a_service_without_data_on_the_hanging_disk_may_have_worked_until_the_fencing() -> None:
+    site = Site().is_unfit(replace(HANGS, holders=(), fit=())).wait(24).is_unfit(replace(HANGS, holders=()))
+    site.lose("n2").fence("n2").do("n1", "start")
+    assert site.told()[1:] == ["shop runs again after 3 to 55 s, on n1."]
+
+
 def test_the_fencing_dates_an_outage_back_that_was_told_already() -> None:
     site = Site().is_unfit(HANGS).wait(25)
     site.lose("n2")
@@ -123,7 +129,10 @@ def test_a_move_away_from_a_dead_network_is_an_outage(fault: Fault, told: str) -
     assert site.told() == [f"shop is down, because on n2, {fault.cause}.", f"shop runs again after {told}, on n1."]
 
 
-@pytest.mark.parametrize("faults", [[NO_GATEWAY], [replace(HANGS, holders=("c",))], [HANGS, None]])
+@pytest.mark.parametrize(
+    "faults",
+    [[NO_GATEWAY], [replace(HANGS, holders=(), fit=())], [replace(HANGS, users=("c",), holders=("c",))], [HANGS, None]],
+)
 def test_a_fault_that_is_common_or_foreign_or_over_does_not_date_a_planned_move(faults: list[Fault | None]) -> None:
     site = Site()
     for each in faults:
