@@ -95,6 +95,49 @@ def test_a_restart_by_systemd_is_a_failure_but_one_by_a_person_is_not(node):
     assert [node.do(each, "last") for each in ("stop", "start", "monitor")] == [GOOD] * 3
 
 
+WORKER = "[Service]\nExecStart=/bin/sh -c 'until [ -s /run/{0} ]; do sleep 0.05; done; read code < /run/{0}; rm /run/{0}; exit $code'\n"
+
+
+@pytest.mark.parametrize("restart", ["always", "on-success"])
+def test_a_worker_that_ends_by_design_has_not_failed_unless_it_ends_badly(node, restart):
+    name = f"batch-{restart}"
+    node.install({f"{name}.service": WORKER.format(name) + f"Restart={restart}\n"})
+    assert node.do("start", name) == GOOD
+    node.sh(f"echo 0 > /run/{name}")
+    node.until(name, "NRestarts", "1")
+    node.until(name, "ActiveState", "active")
+    assert node.do("monitor", name) == GOOD
+    node.sh(f"echo 3 > /run/{name}")
+    node.until(name, "ActiveState", "failed")
+    assert node.do("monitor", name) == (7, "the unit failed: exit-code")
+
+
+def test_a_worker_counts_as_running_in_a_long_pause_and_its_stop_ends_the_pause(node):
+    node.install({"slow.service": WORKER.format("slow"), "slow.service.d/again.conf": ALWAYS + "RestartSec=1h\n"})
+    assert node.do("start", "slow") == GOOD
+    node.sh("echo 0 > /run/slow")
+    node.until("slow", "SubState", "auto-restart")
+    assert [node.do(each, "slow") for each in ("monitor", "stop")] == [GOOD] * 2
+    assert node.show("slow", "ActiveState") == "inactive"
+
+
+@pytest.mark.parametrize(("restart", "end"), [("on-failure", "echo 0 > /run/{}"), ("always", "systemctl kill {}")])
+def test_an_end_that_the_unit_does_not_plan_is_a_failure(node, restart, end):
+    name = f"once-{restart}"
+    node.install({f"{name}.service": WORKER.format(name) + f"Restart={restart}\n"})
+    assert node.do("start", name) == GOOD
+    node.sh(end.format(name))
+    node.until(name, "ActiveState", "inactive")
+    assert node.do("monitor", name)[0] == 7
+
+
+def test_a_program_that_ends_with_success_at_once_is_a_loop_and_no_worker(node):
+    node.install({"empty.service": "[Service]\nExecStart=/bin/true\nRestartSec=10ms\n" + ALWAYS})
+    node.do("start", "empty")
+    assert "was restarted" in node.failure("empty")
+    assert node.do("stop", "empty") == GOOD
+
+
 def test_a_loop_of_restarts_by_a_script_is_a_failure(node):
     node.install({"looped.service": DAEMON})
     assert node.do("start", "looped") == GOOD

@@ -19,7 +19,7 @@ after the job, `agents.runner.exit_watch` has it monitored again.
 
 The monitor follows the unit's type. A wrapper is watched through its parts, and restarts by others are counted
 (`agents.runner.systemd.watch`). A service that the cluster has started may end when it is idle, as long as its socket
-listens.
+listens. A worker may end after each batch, and counts as running until the next one (`agents.runner.systemd.workers`).
 
 The containers of a unit are not its processes. `agents.runner.containers` completes the operations of such a unit.
 
@@ -67,7 +67,7 @@ from agents.runner.environment import plain_environment
 from agents.runner.paths import AgentPaths
 from agents.runner.process import Ended, run_process
 from agents.runner.standards.lsb import unsupported
-from agents.runner.systemd import journal, watch
+from agents.runner.systemd import journal, watch, workers
 from agents.runner.systemd import parts as unit_parts
 from agents.runner.systemd.parts import Shown
 from agents.runner.systemd.shutdown_order import OUT_OF_TURN, outlives_daemon
@@ -84,6 +84,7 @@ _SETTINGS: Final = {"Restart": "no", "FailureAction": "none", "SuccessAction": "
 """What systemd shows while the drop-in is in force."""
 _ORDER: Final = "[Unit]\nBefore=vigild.service\nStartLimitIntervalSec=0\nFailureAction=none\nSuccessAction=none\n"
 _NO_RESTART: Final = "\n[Service]\nRestart=no\nRestartForceExitStatus=\n"
+_AFTER_SUCCESS: Final = f"{workers.FORCED}=0\n"
 _KEPT_OFF: Final = """\
 # Written by Vigil: something else has started this unit again after its stop. The next start by the cluster replaces this
 # file. To start the unit without the cluster, delete the file, and run: systemctl daemon-reload
@@ -302,6 +303,8 @@ class SystemdConvention:
         by_cluster = _ORDER + (_NO_RESTART if unit.endswith(".service") else "")
         if action == "start":
             with suppress(OSError):
+                by_cluster += _AFTER_SUCCESS if unit.endswith(".service") and workers.may_end(unit, DROP_INS) else ""
+            with suppress(OSError):
                 by_cluster = triggers.read_text(encoding="ascii") + by_cluster
         wanted = {"start": by_cluster, "stop-for-good": _KEPT_OFF}.get(action, "")
         good = {wanted} if action == "start" else {wanted, _KEPT_OFF}
@@ -382,7 +385,7 @@ class SystemdConvention:
     def _monitored(self, operation: Operation, shown: Shown, ended: Ended) -> OperationResult | None:
         unit = unit_name(operation.agent.type)
         properties = shown[unit]
-        code = OcfCode.OK if is_idle(unit, shown) else state_of(properties)
+        code = OcfCode.OK if is_idle(unit, shown) or watch.rests(properties) else state_of(properties)
         is_settled = properties.get("ActiveState") == "active" and not properties.get("Job")
         self._active_since_s[unit] = is_settled * int(properties.get("InactiveExitTimestampMonotonic") or 0) / 1e6
         if code is OcfCode.NOT_INSTALLED:

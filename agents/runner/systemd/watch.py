@@ -9,7 +9,8 @@ would have been. Parts keep their `Restart=`, so only repeated crashes of theirs
 as a new `InvocationID`. It may be a person's, or that of `Upholds=`, `OnFailure=` or a script. So it takes many.
 
 Workers of a queue end after each batch, and rely on `Restart=always`. Those restarts do not count. systemd forgets the
-result of a run when the next one begins, so the last end that a monitor has seen stands for the others.
+result of a run when the next one begins, so the last end that a monitor has seen stands for the others. A worker
+may also be the resource's own unit. Then systemd restarts it only after a success (`agents.runner.systemd.workers`).
 """
 
 from __future__ import annotations
@@ -18,9 +19,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from agents.runner.systemd import parts as unit_parts
+from agents.runner.systemd import workers
 from agents.runner.systemd.parts import Properties, Shown
 
-PROPERTIES: Final = ("InvocationID", "NRestarts", "ExecMainCode", "ConditionResult", "Restart")
+PROPERTIES: Final = ("InvocationID", "NRestarts", "ExecMainCode", "ConditionResult", "Restart", workers.FORCED)
 WINDOW_S: Final = 300
 MAX_RESTARTS: Final = 10
 """So many restarts of one unit within `WINDOW_S` are a failure, whoever has ordered them."""
@@ -72,7 +74,7 @@ class _Runs:
         return automatic
 
     def _works_in_batches(self, unit: Properties, interval_s: float) -> bool:
-        if self.has_ended_well or unit.get("Restart") == "on-success":
+        if self.has_ended_well or unit.get("Restart") == "on-success" or workers.restarts_only_after_success(unit):
             return interval_s >= MIN_BATCH_S
         return unit.get("Restart") == "always" and not self.crashes and interval_s >= MIN_UNSEEN_BATCH_S
 
@@ -144,7 +146,8 @@ class Watch:
             return ""
         runs = self._runs.setdefault(name, _Runs(unit.get("InvocationID", ""), _restarts(unit), now_s))
         automatic = runs.add(unit, now_s)
-        if name == self._name and (automatic or awaits_restart(unit)):
+        is_planned = workers.restarts_only_after_success(unit) and (rests(unit) or not awaits_restart(unit))
+        if name == self._name and (automatic or awaits_restart(unit)) and not is_planned:
             return f"has ended, and systemd restarts it (Restart={unit.get('Restart')})"
         if len(runs.crashes) >= MAX_CRASHES:
             return f"has crashed {len(runs.crashes)} times in {WINDOW_S // 60} minutes"
@@ -155,6 +158,11 @@ class Watch:
 
 def awaits_restart(unit: Properties) -> bool:
     return unit.get("SubState", "").startswith("auto-restart")
+
+
+def rests(unit: Properties) -> bool:
+    """Return whether a unit has ended with success, and systemd is about to start it again."""
+    return awaits_restart(unit) and unit.get("Result") == "success"
 
 
 def _restarts(unit: Properties) -> int:
