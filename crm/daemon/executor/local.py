@@ -95,6 +95,8 @@ class LocalExecutor:
         self.listeners: list[Callable[[Operation, OperationResult], None]] = []
         """Callbacks that get every operation and its result, with the agent's output."""
         self.guard: Guard | None = None
+        self.preparations: list[Callable[[Operation], Awaitable[None]]] = []
+        """Callbacks for which each start waits. They cannot refuse it."""
         self._host = host
         self._files = StateFiles(run_dir / "executor", boot)
         self._descriptions = Descriptions(self.runner)
@@ -244,6 +246,7 @@ class LocalExecutor:
             elif self.guard is not None and (refusal := await self.guard.before(operation)):
                 result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, clean_reason(refusal))
             else:
+                await self._prepare_start(operation)
                 result = await (self._upkeep.run if self._upkeep else self._prepared)(operation)
                 result = self._with_advice(operation, result)
                 if self.guard is not None:
@@ -257,6 +260,10 @@ class LocalExecutor:
         if runs and operation.action in DESCRIBED and not operation.interval_ms:
             await self._learning.known(operation.agent, probed=operation.action == "monitor")
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
+
+    async def _prepare_start(self, operation: Operation) -> None:
+        for prepare in self.preparations if operation.action == "start" else ():
+            await prepare(operation)
 
     async def _lacks_storage(self, operation: Operation) -> bool:
         """Return whether a start must not run. It would fail, and the resource would be banned from this node."""

@@ -32,6 +32,7 @@ from crm.daemon.observers.metrics import Collector, Server
 from crm.daemon.observers.node_health import NodeHealth
 from crm.daemon.observers.node_tests import NodeTests
 from crm.daemon.observers.package_waits import PackageWaits
+from crm.daemon.observers.timer_runs import TimerRuns
 from crm.daemon.observers.volume_guard import VolumeGuard
 from crm.daemon.observers.window_checks import WindowChecks
 
@@ -69,6 +70,9 @@ class Observers:
         node.journal.listeners.append(self._window_checks.on_record)
         self._package_waits = PackageWaits(node)
         node.journal.listeners.append(self._package_waits.on_record)
+        self._timer_runs = TimerRuns(node)
+        node.journal.listeners.append(self._timer_runs.on_record)
+        node.executing.preparations.append(self._timer_runs.before_start)
         self._volumes = node.executing.guard = VolumeGuard(node)
         self._drbd = DrbdWatch(node, self._volumes.on_copy)
         node.journal.listeners.append(self._drbd.on_record)
@@ -96,6 +100,7 @@ class Observers:
             await self._server.close()
         await self._window_checks.close()
         await self._package_waits.close()
+        await self._timer_runs.close()
         await self._drbd.close()
         await self._volumes.close()
         await self._health.close()
