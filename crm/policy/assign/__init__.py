@@ -27,6 +27,7 @@ from crm.policy.assign.implicit import add_implicit_constraints
 from crm.policy.assign.neutral_resources import NeutralResources
 from crm.policy.assign.order import sort_resources
 from crm.policy.assign.primitive import assign_primitive
+from crm.policy.assign.running_first import Reserving
 from crm.policy.assign.state import Run
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.model import Assignment, ClusterState, Kind, NodeKind, Primitive
@@ -75,15 +76,18 @@ def assign(
 
 def _sparing_incumbents(begin: Callable[[], Run]) -> Run:
     """Return a complete assignment. It has reservations for running services if these save some of them."""
-    run = _completed(begin(), reserving=False)
+    run = _completed(begin(), Reserving.NOTHING)
     if run.crowded and (stopped := running_first.stopped(run)):
-        again = _completed(begin(), reserving=True)
-        return again if running_first.stopped(again) < stopped else run
+        again = _completed(begin(), Reserving.AMONG_EQUALS)
+        run = again if running_first.stopped(again) < stopped else run
+    if run.crowded and (pushed := running_first.pushed_aside(run)):
+        again = _completed(begin(), Reserving.FROM_ALL)
+        run = again if running_first.spares(again, run, pushed) else run
     return run
 
 
-def _completed(run: Run, *, reserving: bool) -> Run:
-    """Carry out all steps of an assignment. `reserving`: running services keep their capacity (`running_first`)."""
+def _completed(run: Run, reserving: Reserving) -> Run:
+    """Carry out all steps of an assignment."""
     apply_criteria(run)
     add_implicit_constraints(run)
     if run.strategy != "default":
@@ -107,7 +111,7 @@ def _remember_candidates(run: Run) -> None:
                 run.result.candidates[rsc] = frozenset(run.tables[rsc.index])
 
 
-def _assign_all(run: Run, reserving: bool) -> None:
+def _assign_all(run: Run, reserving: Reserving) -> None:
     lines = run.result.utilization_lines
     shown = [node for node in run.nodes if node.kind is not NodeKind.BUNDLE] if run.show_utilization else []
     lines += capacity_lines("Original", shown, run.capacity)
@@ -115,9 +119,11 @@ def _assign_all(run: Run, reserving: bool) -> None:
         for rsc in run.result.resource_order:
             if isinstance(rsc, Primitive) and rsc.is_connection:
                 run.assign(rsc, rsc.partial_migration_target)
+    if reserving is Reserving.FROM_ALL:
+        running_first.reserve(run, run.result.resource_order)
     for _, equals in groupby(run.result.resource_order, key=lambda rsc: rsc.priority):
         tops = [rsc for rsc in equals if not (isinstance(rsc, Primitive) and rsc.is_connection)]
-        if reserving:
+        if reserving is Reserving.AMONG_EQUALS:
             running_first.reserve(run, tops)
         for rsc in tops:
             run.assign(rsc)

@@ -6,6 +6,10 @@ group counts as running if any part of it does. Its stopped parts can therefore 
 which takes it back in the next decision. If an assignment stops a service for lack of capacity, the engine assigns
 once more. This time the capacity of each running service is reserved for it until its turn comes.
 
+A resource with a higher priority is assigned first, and sees every node as empty. So it may take the node of a sticky
+service although another one is free. Then the engine tries reservations against all priorities, and keeps the result if
+that service stays and no resource is worse off.
+
 The capacity of unmanaged services is reserved in each assignment. That prevents an overload, but it stops no service
 to end an overload that exists already.
 """
@@ -14,6 +18,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from crm.policy.assign import utilization
@@ -21,6 +26,14 @@ from crm.policy.model import Node, Primitive, Resource, Role
 
 if TYPE_CHECKING:
     from crm.policy.assign.state import Run
+
+
+class Reserving(Enum):
+    """From which resources the running services keep their capacity."""
+
+    NOTHING = auto()
+    AMONG_EQUALS = auto()
+    FROM_ALL = auto()
 
 
 def reserve_unmanaged(run: Run) -> None:
@@ -52,6 +65,32 @@ def stopped(run: Run) -> Counter[str]:
     leaves = [rsc for rsc in run.state.all_resources if isinstance(rsc, Primitive)]
     before = Counter(leaf.config_id for leaf in leaves if _home(run, leaf) is not None)
     return before - Counter(leaf.config_id for leaf in leaves if run.node[leaf.index] is not None)
+
+
+def pushed_aside(run: Run) -> list[Primitive]:
+    """Return the healthy, sticky primitives that move because they may not stay."""
+    leaves = (rsc for rsc in run.state.all_resources if isinstance(rsc, Primitive) and rsc.stickiness > 0)
+    return [each for each in leaves if _moves(run, each) and run.tables[each.index].get(each.active_nodes[0], -1) < 0]
+
+
+def spares(again: Run, run: Run, pushed: Iterable[Primitive]) -> bool:
+    """Return whether a second assignment lets one of these primitives stay, at no cost for any other."""
+    leaves = (rsc for rsc in run.state.all_resources if isinstance(rsc, Primitive))
+    return any(not _moves(again, each) for each in pushed) and not any(_is_worse(again, run, each) for each in leaves)
+
+
+def _is_worse(again: Run, run: Run, leaf: Primitive) -> bool:
+    before, after = run.node[leaf.index], again.node[leaf.index]
+    if before is None or after is None or again.next_role[leaf.index] is not run.next_role[leaf.index]:
+        return before is not None
+    if after is before or after is _home(run, leaf):
+        return False
+    return before is _home(run, leaf) or again.tables[leaf.index].get(after, 0) < run.tables[leaf.index].get(before, 0)
+
+
+def _moves(run: Run, leaf: Primitive) -> bool:
+    home = _home(run, leaf)
+    return home is not None and run.node[leaf.index] not in (None, home)
 
 
 def _home(run: Run, leaf: Primitive) -> Node | None:

@@ -100,3 +100,27 @@ def test_an_overload_beside_an_unmanaged_service_stops_nothing_and_does_not_grow
     resources = [primitive(name, {"priority": rank}, utilization=ONE) for name, rank in (("new", "9"), ("db", "5"))]
     resources.append(primitive("web", {"is-managed": "false"}, utilization=ONE))
     assert changes(crowded(strategy, *resources, nodes=1, n1=("db", "web"))) == []
+
+
+def beside_a_sticky_service(strategy: str, kind: str, *more: str, nodes: int = 3) -> list[str]:
+    """Return the changes when `vip` has lost its node, and `web` fills n1."""
+    meta = {"priority": "9"}
+    vip = primitive("vip", meta, utilization=ONE)
+    vip = group("whole", vip, primitive("tail"), meta=meta) if kind == "group" else vip
+    web = primitive("web", {"resource-stickiness": "100"}, utilization=ONE)
+    options, capacity = {"placement-strategy": strategy}, {f"n{each + 1}": {"cpu": "1"} for each in range(nodes)}
+    return changes(
+        cib(vip, web, constraints=more, nodes=nodes, options=options, capacity=capacity, active={"n1": ("web",)})
+    )
+
+
+@pytest.mark.parametrize("strategy", STRATEGIES)
+@pytest.mark.parametrize("kind", ["primitive", "group"])
+def test_a_higher_priority_takes_a_free_node_and_not_that_of_a_sticky_service(strategy: str, kind: str) -> None:
+    assert set(beside_a_sticky_service(strategy, kind)) - {"Start tail"} == {"Start vip"}
+
+
+@pytest.mark.parametrize("strategy", STRATEGIES)
+def test_a_higher_priority_still_gets_the_node_that_it_prefers_or_needs(strategy: str) -> None:
+    assert "Move web" in beside_a_sticky_service(strategy, "primitive", location("vip", "n1", "10"))
+    assert "Stop web" in beside_a_sticky_service(strategy, "primitive", nodes=1)
