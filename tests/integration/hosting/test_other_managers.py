@@ -76,9 +76,11 @@ def test_a_removed_address_returns_in_place_but_not_where_the_cluster_leaves_it_
     hosts.configure(f"primitive {name} {agent.format(ip=address)} op monitor interval=1h timeout=60s\n")
     hosts.wait_idle("n1")
     home = hosts.place(name)
-    for _ in range(3):
+    repairs = f"crm events --kind upkeep --about {name} | grep -c 'has put back'"
+    for count in "123":  # A removal during a repair would belong to that repair.
         hosts.sh(home, f"ip address flush to {address}")
-        hosts.wait(lambda: has(hosts, home, address), "the address does not return")
+        hosts.wait(lambda count=count: hosts.sh(home, repairs + " || true").endswith(count), "it is not put back")
+        assert has(hosts, home, address)
     hosts.wait(lambda: findings(hosts, "condition-unmet", f"{name} on {home}: another program"), "no finding")
     assert not failures(hosts, name)
 
@@ -136,7 +138,7 @@ def test_a_package_that_stops_its_unit_is_awaited_and_one_that_does_not_is_repor
     hosts.sh("n1", f"systemd-run --unit=upgrade dpkg -i {second}")
     hosts.wait(lambda: findings(hosts, "condition-unmet", "the package teller is being installed"), "no finding")
     hosts.wait(lambda: findings(hosts, "service-down", "the package teller is being installed"), "no outage")
-    assert "Waiting" in hosts.sh("n2", "crm status", None)
+    assert '"Waiting"' in hosts.sh("n2", "crm status --json", None)
     assert hosts.sh("n1", "systemctl is-active teller", None) == "inactive"
     hosts.sh("n1", "touch /run/go")
     hosts.wait(lambda: page(hosts, "n2", url) == "2", "the new version does not serve")
