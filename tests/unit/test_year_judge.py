@@ -137,3 +137,19 @@ def test_a_full_disk_has_one_message():
     behind = Message(120, "problem", "replica-behind", "shop-folders", "n2 is behind.")
     assert found(outages=[SHOP_AWAY], messages=[full]) == []
     assert found(outages=[SHOP_AWAY], messages=[behind, full]) == [Check.NEEDLESS]
+
+
+@pytest.mark.parametrize(
+    ("length", "is_right"),
+    [
+        ("60 s", True),
+        ("43 to 55 s", True),
+        ("5 s to 3 min", True),
+        ("8 s", False),
+        ("75 to 90 s", False),
+        ("3 min", False),
+    ],
+)
+def test_the_length_in_an_alert_is_that_of_the_client(length, is_right):
+    back = Message(170, "resolved", "service-down", "shop", f"shop runs again after {length}, on n2.")
+    assert found(outages=[SHOP_AWAY], messages=[down("shop"), back]) == ([] if is_right else [Check.LENGTH])

@@ -18,6 +18,7 @@ class Check(StrEnum):
     GOOD = "health is good in an outage"
     UNTOLD = "an alert is missing"
     NEEDLESS = "an alert is needless"
+    LENGTH = "an alert tells a wrong length"
     DISTURBED = "a service is disturbed without need"
 
 

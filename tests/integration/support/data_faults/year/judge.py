@@ -7,6 +7,7 @@ product does not change its judge.
 from __future__ import annotations
 
 import itertools
+import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -25,6 +26,9 @@ RETURN_S = 5
 """Time that a client may need to find a service that runs again."""
 NOTICE_S = 20
 """Time in which the cluster notices an outage: the longest interval of a monitor, or of the check for room."""
+PROBE_S = 10
+"""The length in an alert may differ from the client's by one interval of a probe."""
+_RUNS_AGAIN = re.compile(r"(\S+) runs again after (?:(\d+)( s| min)? to )?(\d+)( s| min), on")
 
 
 class Occasion(Enum):
@@ -127,7 +131,7 @@ def open_incidents(messages: Iterable[Message]) -> list[Message]:
 
 
 def wrongs(story: Story) -> list[Wrong]:
-    checks = (_false_successes, _false_health, missing_alerts, _needless_alerts, _disturbances)
+    checks = (_false_successes, _false_health, missing_alerts, _needless_alerts, _wrong_lengths, _disturbances)
     return [wrong for check in checks for wrong in check(story)]
 
 
@@ -190,6 +194,31 @@ def _needless_alerts(story: Story) -> Iterator[Wrong]:
             yield Wrong(Check.NEEDLESS, f"the client saw no outage: {each.text}")
         elif service in services[:number] or (service not in story.hit and NEEDS.get(service) in services):
             yield Wrong(Check.NEEDLESS, f"its cause has a message of its own: {each.text}")
+
+
+def _wrong_lengths(story: Story) -> Iterator[Wrong]:
+    """Compare each told length with the client's outages. One incident may cover several that follow each other."""
+    if story.occasion is Occasion.BLACKOUT:  # Nobody knows when all nodes lost their power.
+        return
+    for message in (each for each in story.messages if each.at >= story.began):
+        for service, shortest_s, longest_s in _told_lengths(message.text):
+            own = sorted(each for each in story.outages if each.subject == service)
+            seen = [last.ended - first.began for first, last in itertools.combinations_with_replacement(own, 2)]
+            # The client of a service also sees the outage of its need, which has a message of its own.
+            limit_s = math.inf if NEEDS.get(service) in {each.subject for each in story.outages} else longest_s
+            if own and not any(shortest_s - PROBE_S <= each <= limit_s + PROBE_S for each in seen):
+                yield Wrong(Check.LENGTH, f"{', '.join(map(str, own))}: {message.text}")
+
+
+def _told_lengths(text: str) -> Iterator[tuple[str, int, int]]:
+    """Yield each service that runs again, with the range of its outage in seconds. Minutes are rounded."""
+    for service, first, first_unit, last, unit in _RUNS_AGAIN.findall(text):
+        shortest, longest = int(first or last), int(last)
+        yield (
+            service,
+            shortest if (first_unit or unit) == " s" else 60 * shortest - 30,
+            longest if unit == " s" else 60 * longest + 30,
+        )
 
 
 def _disturbances(story: Story) -> Iterator[Wrong]:
