@@ -7,7 +7,9 @@ its data. Otherwise weaker bans are tried, and at last none. Resources that colo
 together. Meanwhile the other services stay where they are, because an even spread would send one of them to the node
 that was just left.
 
-A service leaves only for a node that has proven itself fit. To keep it from arriving on an unfit node needs no proof.
+A service leaves only for a node that has proven itself better (`crm.policy.unfit_comparison`). It then keeps to the
+proven nodes while that fault is on record, so that one fault causes one move. To keep it from arriving on a worse node
+needs no proof.
 
 A node whose disk hangs, or that cannot start a process, cannot stop anything. Its services wait there. When the fault
 has lasted, the node is fenced at once, if one of them suffers and would run elsewhere.
@@ -17,8 +19,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from enum import Flag, auto
-from typing import TYPE_CHECKING, Final
+from itertools import product
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from crm.cib.records import node_faults
 from crm.cib.records.node_faults import Fault, Kind, Phase
@@ -29,6 +31,7 @@ from crm.policy.history.fencing import can_fence, request_fencing
 from crm.policy.model import INFINITY, Assignment, Cause, Clone, ClusterState, Node, Resource, Role
 from crm.policy.related import related
 from crm.policy.replicas import copies, holds, records
+from crm.policy.unfit_comparison import Burden, find_drawback, is_better, sum_up
 from crm.policy.unfit_services import Service, can_move, faults_of, has_roles, needing, serves_on
 
 if TYPE_CHECKING:
@@ -38,27 +41,26 @@ CAUSE: Final = "unfit"
 _MOVE: Final = "cli-prefer-"
 
 
-class _Ban(Flag):
-    EVICT = auto()
-    """It leaves the node on which it runs."""
-    AVOID = auto()
-    """It does not go to a node with a fault."""
-    WAIT = auto()
-    """It does not go to a node whose fault has just ended."""
-
-
-_ATTEMPTS: Final = (_Ban.EVICT | _Ban.AVOID | _Ban.WAIT, _Ban.EVICT | _Ban.AVOID, _Ban.AVOID | _Ban.WAIT, _Ban.AVOID)
+class _Attempt(NamedTuple):
+    evicts: bool
+    """A service leaves for a better node."""
+    rank: int
+    """A service that needs a new node takes one with the smallest burden (0), or also with the next ones."""
+    needs_proof: bool
+    """A service does not go to a node that has given no proof against the fault of another one."""
+    waits: bool
+    """A service does not go to a node whose fault has just ended."""
 
 
 def with_unfit_avoided(state: ClusterState, constraints: Constraints) -> Locations:
     """Return the locations with the bans that help. Request the fencing of a node that cannot stop a service."""
     faults = faults_of(state)
-    found = needing(state, faults) if faults else ()
+    found = needing(state, faults) if faults else []
     services = [each for each in found if each.leaves_unfit_nodes and any(map(can_move, each.tops))]
     if not services:
         return constraints.locations
     problems = len(state.problems)
-    trials = _Trials(state, constraints, services, faults)
+    trials = _Trials(state, constraints, services, found)
     bans = trials.helpful_bans()
     for node in faults:
         if escape := trials.escape_from(node, bans):
@@ -69,12 +71,12 @@ def with_unfit_avoided(state: ClusterState, constraints: Constraints) -> Locatio
     return trials.locations(bans)
 
 
-def _anchors(state: ClusterState, faults: Mapping[Node, Sequence[Fault]]) -> Iterator[Location]:
-    """Yield the least stickiness for the services on sound nodes that have none."""
+def _anchors(state: ClusterState) -> Iterator[Location]:
+    """Yield the least stickiness for the services that have none."""
     for top in (each for each in state.resources if not isinstance(each, Clone)):
         loose = (leaf for leaf in top.leaves()[:1] if leaf.stickiness <= 0)
-        if sound := [node for leaf in loose for node in leaf.active_nodes if node not in faults]:
-            yield Location(top, dict.fromkeys(sound, 1), Cause(CAUSE, top.id, "it stays while another node is unfit"))
+        if homes := [node for leaf in loose for node in leaf.active_nodes]:
+            yield Location(top, dict.fromkeys(homes, 1), Cause(CAUSE, top.id, "it stays while a node is unfit"))
 
 
 def _ban(service: Service, nodes: Iterable[Node], text: str) -> Iterator[Location]:
@@ -87,14 +89,12 @@ class _Trials:
     """Assigns the resources with some bans, and compares that with the assignment without any."""
 
     def __init__(
-        self,
-        state: ClusterState,
-        constraints: Constraints,
-        services: Sequence[Service],
-        faults: Mapping[Node, Sequence[Fault]],
+        self, state: ClusterState, constraints: Constraints, services: Sequence[Service], concerned: Sequence[Service]
     ) -> None:
-        self._state, self._constraints, self._services, self._faults = state, constraints, services, faults
-        self._anchors = list(_anchors(state, faults))
+        """`concerned`: all services that need something faulty. `services`: those of them that leave."""
+        self._state, self._constraints, self._services, self._concerned = state, constraints, services, concerned
+        self._anchors = list(_anchors(state))
+        self._burdens = {each: _tolerable_burdens(state, each) for each in services}
         self._together = related(state.cib, ("rsc_colocation",))
         self._plain = self._assign(())
 
@@ -111,13 +111,20 @@ class _Trials:
     # --- bans --------------------------------------------------------------------------------------------------------
 
     def helpful_bans(self) -> list[Location]:
-        """Return the strongest bans of each component that make nothing worse."""
+        """Return the strongest bans of each component that make nothing worse.
+
+        A service that moves runs nowhere for a moment. It must then not return to the node that it has left. So each
+        other ban is given up before a greater burden is tolerated.
+        """
         kept: list[Location] = []
         open_ = list(self._services)
-        for kinds in _ATTEMPTS:
-            bans = [ban for service in open_ for ban in self._bans(service, kinds)]
-            if not bans:
+        tried: set[frozenset[tuple[Resource, Node]]] = {frozenset()}
+        ranks, at_first = range(max(map(len, self._burdens.values()))), (True, False)
+        for attempt in map(_Attempt._make, product(at_first, ranks, at_first, at_first)):
+            bans = [ban for service in open_ for ban in self._bans(service, attempt)]
+            if (banned := frozenset((ban.resource, node) for ban in bans for node in ban.scores)) in tried:
                 continue
+            tried.add(banned)
             trial = self._assign((*kept, *bans))
             harmed = {self._component(each) for each in (*self._harmed(trial), *self._displaced(trial))}
             if not harmed <= {self._component(each.resource) for each in bans}:
@@ -126,33 +133,52 @@ class _Trials:
             open_ = [each for each in open_ if self._component(each.tops[0]) in harmed]
         return kept
 
-    def _bans(self, service: Service, kinds: _Ban) -> Iterator[Location]:
-        for node, faults in service.faults.items():
-            active = [each for each in faults if each.is_active]
-            if service.serves_on(node):
-                if _Ban.EVICT in kinds and not any(each.blocks_stops for each in active):
-                    yield from self._to_fit_nodes(service, node, [each for each in active if each.fit])
-            elif active:
-                yield from _ban(service, [node], f"on {node.name}, {active[0].cause}")
-                if _Ban.EVICT in kinds and not any(map(service.serves_on, self._state.nodes)):  # It has just left.
-                    yield from self._to_fit_nodes(service, node, [each for each in active if each.fit])
-            elif _Ban.WAIT in kinds and not self._is_moved_to(service, node, faults):
-                yield from _ban(service, [node], f"{node.name} has only just recovered ({faults[0].cause})")
+    def _bans(self, service: Service, attempt: _Attempt) -> Iterator[Location]:
+        homes = [node for node in self._state.nodes if service.serves_on(node)]
+        better = {home: self._better_nodes(service, home, service.present_faults(home)) for home in homes}
+        left = [home for home in homes if better[home] and attempt.evicts and not _cannot_stop(service, home)]
+        for home in left:
+            yield from self._evict(service, home, better[home])
+        tolerated = self._burdens[service][: attempt.rank + 1][-1]
+        for node in (each for each in service.faults if each not in homes):
+            if left or not homes:
+                fault = service.present_faults(node)[0] if sum_up(service, node) > tolerated else None
+            else:
+                fault = None if node in better[homes[0]] else find_drawback(service, node, homes[0])
+            if fault is not None:
+                yield from _ban(service, [node], f"on {node.name}, {fault.cause}")
+            elif attempt.waits:
+                yield from self._wait_for(service, node)
+        for node in service.faults if attempt.needs_proof else ():
+            yield from self._keep_to_proven(service, node, homes)
 
-    def _to_fit_nodes(self, service: Service, home: Node, faults: Sequence[Fault]) -> Iterator[Location]:
-        if faults:
-            yield from _ban(service, [home], f"on {home.name}, {faults[0].cause}")
-            others = (node for node in self._state.nodes if node is not home)
-            unproven = [node for node in others if any(node.name not in each.fit for each in faults)]
-            yield from _ban(service, unproven, f"it leaves {home.name} only for a node that has passed the same probe")
+    def _better_nodes(self, service: Service, home: Node, reasons: Sequence[Fault]) -> list[Node]:
+        return [node for node in self._state.nodes if is_better(service, node, home, reasons)] if reasons else []
 
-    def _is_moved_to(self, service: Service, node: Node, faults: Sequence[Fault]) -> bool:
-        """Return whether a person's move outranks the wait. An old move must not follow a flapping fault."""
+    def _evict(self, service: Service, home: Node, better: Collection[Node]) -> Iterator[Location]:
+        cause = next(each.cause for each in service.present_faults(home) if each.fit)
+        yield from _ban(service, [home], f"on {home.name}, {cause}")
+        others = [node for node in self._state.nodes if node is not home and node not in better]
+        yield from _ban(service, others, f"it leaves {home.name} only for a node that has proven to be better")
+
+    def _keep_to_proven(self, service: Service, unfit: Node, homes: Collection[Node]) -> Iterator[Location]:
+        """Yield the ban from the nodes that have given no proof against a fault, which the service may have left."""
+        faults = [each for each in service.faults[unfit] if each.fit]
+        others = (node for node in self._state.nodes if node not in homes and node not in service.faults)
+        unproven = (node for node in others if any(node.name not in each.fit for each in faults))
+        banned = [node for node in unproven if not self._is_moved_to(service, node)]
+        yield from _ban(service, banned, f"this node has not proven that it lacks the fault of {unfit.name}")
+
+    def _wait_for(self, service: Service, node: Node) -> Iterator[Location]:
+        """Yield the ban from a node that has just recovered. A person's move outranks it, unless the fault flaps."""
+        ended = [each for each in service.faults[node] if not each.is_active]
+        if ended and (any(each.phase is Phase.FLAPPING for each in ended) or not self._is_moved_to(service, node)):
+            yield from _ban(service, [node], f"{node.name} has only just recovered ({ended[0].cause})")
+
+    def _is_moved_to(self, service: Service, node: Node) -> bool:
         moves = (each for each in self._constraints.locations.records if each.cause.id.startswith(_MOVE))
         own = (each for each in moves if self._component(each.resource) == self._component(service.tops[0]))
-        return all(each.phase is Phase.RECOVERED for each in faults) and any(
-            each.scores.get(node, 0) > 0 for each in own
-        )
+        return any(each.scores.get(node, 0) > 0 for each in own)
 
     # --- harm --------------------------------------------------------------------------------------------------------
 
@@ -162,11 +188,12 @@ class _Trials:
         return {*lost, *self._doubted(trial)}
 
     def _displaced(self, trial: Assignment) -> Iterator[Resource]:
-        """Yield the top-level resources that the bans would send to a node that lacks what they need."""
-        for node, faults in self._faults.items():
-            users = {name for each in faults if each.is_active for name in each.users}
-            for top in (each for each in self._state.resources if each.id in users):
-                if node in _homes(top, trial) - _homes(top, self._plain) and not serves_on(top, node):
+        """Yield the top-level resources that the bans would send to a node that is worse for their service."""
+        for service in self._concerned:
+            for top in service.tops:
+                before = _homes(top, self._plain)
+                new = (node for node in _homes(top, trial) - before if not serves_on(top, node))
+                if any(_is_worse(service, node, before) for node in new):
                     yield top
 
     def _doubted(self, trial: Assignment) -> Iterator[Resource]:
@@ -195,7 +222,8 @@ class _Trials:
             return None
         cause = Cause(CAUSE, node.name, f"{node.name} is fenced")
         without = [Location(top, {node: -INFINITY}, cause) for top in self._state.resources]
-        all_bans = [*bans, *(ban for each, faults in stuck.items() for ban in self._to_fit_nodes(each, node, faults))]
+        better = {each: self._better_nodes(each, node, faults) for each, faults in stuck.items()}
+        all_bans = [*bans, *(ban for each in stuck for ban in self._evict(each, node, better[each]))]
         trial = self._assign((*all_bans, *without))
         harmed = self._harmed(trial)
         saved = [each for each in stuck if all(_is_up(top, trial) and top not in harmed for top in each.tops)]
@@ -203,6 +231,23 @@ class _Trials:
         if not saved or not _are_doomed(harmed, doomed, service_parts.owners(self._state.cib)):
             return None
         return f"{stuck[saved[0]][0].cause} there, so {saved[0].name} cannot be stopped", all_bans
+
+
+def _tolerable_burdens(state: ClusterState, service: Service) -> list[Burden]:
+    """Return the burdens of the nodes, smallest first. The greatest is left out, because it would ban no node."""
+    burdens = sorted({sum_up(service, node) for node in state.nodes if node.online})
+    return burdens[:-1] or burdens
+
+
+def _cannot_stop(service: Service, node: Node) -> bool:
+    return any(each.blocks_stops for each in service.present_faults(node))
+
+
+def _is_worse(service: Service, node: Node, homes: Collection[Node]) -> bool:
+    burden = sum_up(service, node)
+    return bool(burden) and all(
+        burden >= sum_up(service, each) and find_drawback(service, node, each) for each in homes
+    )
 
 
 def _lasting(service: Service, node: Node) -> list[Fault]:

@@ -24,6 +24,9 @@ class Service:
     def leaves_unfit_nodes(self) -> bool:
         return any(truthy(leaf.meta.get(OPTION)) for top in self.tops for leaf in top.leaves())
 
+    def present_faults(self, node: Node) -> list[Fault]:
+        return [each for each in self.faults.get(node, ()) if each.is_active]
+
     def serves_on(self, node: Node) -> bool:
         return any(serves_on(top, node) for top in self.tops)
 

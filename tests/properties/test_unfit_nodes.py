@@ -1,5 +1,6 @@
 """The services that Vigil writes leave a node without its network or disk, and only if that makes nothing worse."""
 
+import random
 from copy import deepcopy
 from dataclasses import replace
 
@@ -39,6 +40,17 @@ SERVING = {
     "virtual-ip": "vip",
 }
 """The resource that clients use, by site."""
+FAULTS = {
+    "cable": {},
+    "switch": {"fit": ()},
+    "gateway": {"fit": (), "inferred": True},
+    "silence": {"inferred": True},
+    "earlier silence": {"fit": (), "inferred": True, "own": True},
+    "disk": {"kind": Kind.DISK},
+    "storage": {"kind": Kind.DISK, "fit": ()},
+    "hang": {"kind": Kind.DISK, "phase": Phase.HANGS},
+}
+"""Faults of one node, and those of all: the switch, the gateway and the storage."""
 
 
 class Site(AbortingCluster):
@@ -52,7 +64,7 @@ class Site(AbortingCluster):
         self.serve("start")
         self.service = SERVING[names[-1]]
         self.home = self.place()
-        (self.spare,) = set(self.members()) - {self.home}
+        self.spare = min(set(self.members()) - {self.home})
 
     def load(self, text):
         edit = Configuration(self.cib, self.cib)
@@ -62,12 +74,18 @@ class Site(AbortingCluster):
     def place(self, name=""):
         return " ".join(moves.active_on(self.state.by_id[name or self.service], promoted=False))
 
-    def suffer(self, node, kind=Kind.NETWORK, phase=Phase.FAILS, fit=None):
+    def fault(self, node, kind=Kind.NETWORK, phase=Phase.FAILS, fit=None, **more):
         own = [each for each in requirements.of(self.cib, node, "/var/lib/vigil").stated if each.kind is kind]
         users, holders = (tuple({each.resource for each in own if each.holds or not only}) for only in (False, True))
         others = tuple(set(self.members()) - {node}) if fit is None else fit
-        fault = Fault(kind, "eth0" if kind is Kind.NETWORK else "/", phase, "it is broken", users, holders, others)
-        self.set(node, {ATTRIBUTE: node_faults.text_of([fault])})
+        item, more = "eth0" if kind is Kind.NETWORK else "/", {"own": bool(others), **more}
+        return Fault(kind, item, phase, "it is broken", users, holders, others, **more)
+
+    def suffer(self, node, *how, **more):
+        self.set(node, {ATTRIBUTE: node_faults.text_of([self.fault(node, *how, **more)])})
+
+    def has(self, node, *names):
+        self.set(node, {ATTRIBUTE: node_faults.text_of(self.fault(node, **FAULTS[each]) for each in names)})
 
     def stays(self):
         self.log.clear()
@@ -135,6 +153,105 @@ def test_a_database_stays_behind_a_pulled_cable_if_its_spare_cannot_serve_all_da
     obstacle(site)
     site.suffer(site.home)
     assert site.stays()
+
+
+@pytest.mark.parametrize("name", ["protect --folder", "postgresql"])
+@pytest.mark.parametrize(
+    ("here", "there", "moves"),
+    [
+        (["disk", "gateway"], ["gateway"], True),
+        (["disk", "switch"], ["switch"], True),
+        (["cable", "storage"], ["storage"], True),
+        (["cable"], ["gateway"], True),
+        (["silence"], ["gateway"], True),
+        (["disk"], ["silence"], True),
+        (["disk"], ["cable"], False),
+        (["disk", "gateway"], ["cable"], False),
+        (["silence"], ["disk"], False),
+        (["gateway"], ["gateway"], False),
+    ],
+)
+def test_a_service_goes_to_the_better_node_and_stays_there(name, here, there, moves):
+    site = Site(name, more=f"location wish {SERVING[name]} 50: n1")
+    site.has(site.home, *here)
+    site.has(site.spare, *there)
+    site.serve("two faults")
+    assert site.place() == (site.spare if moves else site.home)
+    assert site.stays()
+
+
+def test_a_service_that_may_still_work_does_not_go_to_a_node_that_hears_nobody():
+    site = Site("protect")  # It has no data on the system's disk.
+    site.has(site.home, "disk")
+    site.has(site.spare, "silence")
+    assert site.stays()
+
+
+@pytest.mark.parametrize(("there", "moves"), [("gateway", True), ("earlier silence", False)])
+def test_a_fault_of_both_nodes_does_not_overrule_a_preference(there, moves):
+    site = Site("protect")
+    site.has(site.home, "gateway")
+    site.has(site.spare, there)
+    site.load(f"location wish shop inf: {site.spare}")
+    assert site.stays() is not moves
+
+
+@pytest.mark.parametrize("there", ["gateway", "silence"])
+def test_a_doubt_about_the_spare_does_not_keep_a_service_on_a_disk_that_hangs(there):
+    site = Site("postgresql")
+    site.has(site.home, "hang", "gateway")
+    site.has(site.spare, there)
+    assert list(site.fenced()) == [site.home]
+
+
+def three_nodes():
+    site = Site("protect", more="location first shop inf: n1")
+    site.load("node 3: n3")
+    inject.node_up(site.cib, "n3")
+    site.load("location second shop 5000: n3")
+    site.serve("a third node")
+    return site
+
+
+@pytest.mark.parametrize(("moved", "place"), [(False, "n2"), (True, "n3")])
+def test_one_fault_causes_one_move_although_a_preferred_node_gives_no_proof(moved, place):
+    site = three_nodes()
+    for phase in (Phase.FAILS, Phase.FLAPPING):
+        site.suffer("n1", phase=phase, fit=("n2",))
+        site.serve("a pulled cable")
+        assert site.place() == "n2"
+    site.load("location cli-prefer-shop shop role=Started inf: n3" if moved else "")
+    site.serve("a person")
+    assert site.place() == place
+
+
+@pytest.mark.parametrize(("standby", "place"), [("off", "n2"), ("on", "n3")])
+def test_a_service_takes_the_best_node_that_may_run_it(standby, place):
+    site = three_nodes()
+    site.set("n2", {"standby": standby})
+    site.has("n1", "cable")
+    site.has("n3", "gateway")
+    site.serve("two faults")
+    assert site.place() == place and site.stays()
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.extended) for each in range(2, 11))])
+def test_no_faults_and_preferences_keep_a_service_moving(seed):
+    site, dice, nodes = three_nodes(), random.Random(seed), ("n1", "n2", "n3")
+    for _ in range(40):
+        for node in nodes:
+            faults = []
+            for kind in dice.choices((Kind.NETWORK, Kind.DISK), k=dice.randrange(3)):
+                fit = tuple(each for each in nodes if each != node and dice.random() < 0.5)
+                phase = dice.choice((Phase.FAILS, Phase.FAILS, Phase.RECOVERED))
+                inferred, own = kind is Kind.NETWORK and dice.random() < 0.7, bool(fit) or dice.random() < 0.2
+                faults.append(site.fault(node, kind, phase, fit, inferred=inferred, own=own))
+            site.set(node, {ATTRIBUTE: node_faults.text_of(faults), "standby": dice.choice(("off",) * 4 + ("on",))})
+        site.set(dice.choice(nodes), {"standby": "off"})
+        site.load(f"location first shop inf: {dice.choice(nodes)}")
+        site.log.clear()
+        site.serve("other faults")
+        assert sum(each.startswith("shop-ip_start") for each in site.log) <= 2, site.log
 
 
 def test_an_even_spread_sends_no_other_service_to_the_node_that_was_left():

@@ -48,9 +48,12 @@ class Fault:
     holders: tuple[str, ...] = ()
     """Those of them that have their data or their address there."""
     fit: tuple[str, ...] = ()
-    """The members that have passed the same probe for as long as this fault must last before the services leave."""
+    """The members that have done better in the same probe for as long as this fault must last before the services
+    leave. An ended fault keeps its last ones."""
     inferred: bool = False
-    """Only the silence of other machines shows it."""
+    """Only the silence of other machines shows it. Any other fault is certain."""
+    own: bool = False
+    """Another member has been fit during this fault, even if none is now. So the nodes do not have it in common."""
 
     @property
     def is_active(self) -> bool:
@@ -81,4 +84,5 @@ def read(attributes: Mapping[str, str]) -> list[Fault]:
 def _fault(value: Mapping[str, Any]) -> Fault:
     users, holders, fit = (tuple(map(str, value[name])) for name in ("users", "holders", "fit"))
     kind, phase = Kind(value["kind"]), Phase(value["phase"])
-    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, bool(value.get("inferred")))
+    inferred, own = bool(value.get("inferred")), bool(value.get("own", fit))  # 0.5.0 does not write `own`.
+    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, inferred, own)

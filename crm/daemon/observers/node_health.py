@@ -137,21 +137,23 @@ class NodeHealth:
 
     async def _ask(self, member: int, suspects: list[tuple[Target, Users]]) -> None:
         asked_ms, questions = now_ms(), [[target.kind, users.all] for target, users in suspects]
+        places = [users.places for _, users in suspects]  # 0.5.0 takes no third part of a question.
         # A member without an answer keeps its last proof, which grows old. One of 0.4.0 never has any.
         with suppress(ApiError, TimeoutError):
             async with asyncio.timeout(ANSWER_S):
-                answers = await self._node.peers.call(member, _PROOFS, {"questions": questions})
+                answers = await self._node.peers.call(member, _PROOFS, {"questions": questions, "places": places})
             for (target, _), answer in zip(suspects, answers, strict=True):
-                proof = None if answer is None else Proof(answer["age_ms"], answer["well_ms"], answer["only_linked"])
+                proof = None if answer is None else Proof.from_json(answer)
                 self._tracker.on_proof(target, self._node.name_of(member), proof, asked_ms, now_ms())
 
     async def _on_question(self, params: dict[str, Any]) -> list[dict[str, Any] | None]:
         kinds, now = {each.value: each for each in Kind}, now_ms()
+        questions = params["questions"]
         proofs = (
-            self._tracker.proof(kinds[kind], users, now) if kind in kinds else None
-            for kind, users in params["questions"]
+            self._tracker.proof(kinds[kind], Users(tuple(users), (), tuple(places)), now) if kind in kinds else None
+            for (kind, users), places in zip(questions, params.get("places", [()] * len(questions)), strict=True)
         )
-        return [each and each._asdict() for each in proofs]
+        return [None if each is None else each.to_json() for each in proofs]
 
     def _announce(self) -> None:
         controller = self._node.controller
@@ -181,6 +183,7 @@ def _targets(places: Iterable[tuple[Requirement, str]]) -> dict[Target, Users]:
         target: Users(
             tuple(sorted({each.resource for each in alike})),
             tuple(sorted({each.resource for each in alike if each.holds})),
+            tuple(sorted({each.place or each.volume for each in alike})),
         )
         for target, alike in sharing.items()
     }

@@ -2,22 +2,23 @@
 
 Theory of operation. A failure alone moves nothing, because a dead gateway or storage system fails every node, and no
 two nodes notice that at the same moment. So a member with a failure asks the others for a *proof*. Another member is
-*fit* if it has kept passing the same probe while this one has kept failing, for the whole patience of the fault. The
-same rule covers the end of a common fault, which one node notices first.
+*fit* if it has kept reaching a `Grade` that this one has kept missing, for the whole patience of the fault. The same
+rule covers the end of a common fault, which one node notices first.
 
 A busy machine is not unfit. A failure needs several attempts. A probe that waits is a fault only while its disk
 completes no write at all.
 
 A fault that has ended stays on record for a while, so that no service returns at once. After a relapse that time is
-longer, and the member gives no proof until it has been steady.
+longer, and the member proves only the lowest grade until it has been steady. A silence that all members have heard
+says nothing about this one, so it leaves no record.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
-from enum import Enum, auto
-from typing import Final, NamedTuple
+from dataclasses import dataclass, field, replace
+from enum import Enum, IntEnum, auto
+from typing import Any, Final, NamedTuple
 
 from crm.cib.records.node_faults import FENCE_AFTER_S, Fault, Kind, Phase
 
@@ -40,7 +41,7 @@ RELAPSE_MS: Final = 600_000
 class Result(Enum):
     PASSED = auto()
     LINKED = auto()
-    """The interface has a carrier, but there is nobody to ask."""
+    """The interface has a carrier, but there is no gateway to ask."""
     UNKNOWN = auto()
     """The probe proves nothing, as on a full disk."""
     UNSURE = auto()
@@ -50,9 +51,39 @@ class Result(Enum):
     FAILED = auto()
 
 
+class Grade(IntEnum):
+    """How much a probe has shown. Each grade includes the lower ones."""
+
+    SOUND = 0
+    """There is no certain fault. An interface has its carrier."""
+    NEIGHBOURS = 1
+    """Some machine on the network answers."""
+    FULL = 2
+
+
 class Outcome(NamedTuple):
+    """`neighbours`: whether a machine other than a gateway has answered. None: none was asked."""
+
     result: Result
     cause: str = ""
+    neighbours: bool | None = None
+
+    @property
+    def reached(self) -> tuple[Grade, ...]:
+        if self.result in (Result.UNKNOWN, Result.FAILED):
+            return ()
+        if self.result is Result.PASSED:
+            return tuple(Grade)
+        return (Grade.SOUND, Grade.NEIGHBOURS) if self.neighbours else (Grade.SOUND,)
+
+    @property
+    def missed(self) -> tuple[Grade, ...]:
+        """The grades that were tried in vain. A grade that was not tried is neither reached nor missed."""
+        if self.result is Result.FAILED:
+            return tuple(Grade)
+        if self.result not in (Result.UNSURE, Result.SILENT):
+            return ()
+        return (Grade.NEIGHBOURS, Grade.FULL) if self.neighbours is False else (Grade.FULL,)
 
 
 class Target(NamedTuple):
@@ -63,27 +94,76 @@ class Target(NamedTuple):
 
 
 class Users(NamedTuple):
-    """The top-level resources that need a target. See `Fault`."""
+    """The top-level resources that need a target (see `Fault`), and the addresses or paths for which they need it."""
 
     all: tuple[str, ...]
     holders: tuple[str, ...] = ()
+    places: tuple[str, ...] = ()
 
 
 class Proof(NamedTuple):
     """What a member tells another one. It has ages and no times, because the clocks may differ.
 
-    `age_ms`: since its last successful probe began. `well_ms`: since it has passed each probe.
+    `age_ms`: since its last probe began. `grades_ms`: since it has reached each grade in all probes, lowest first.
     """
 
     age_ms: int
-    well_ms: int
-    only_linked: bool = False
+    grades_ms: tuple[int, ...]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the answer. 0.5.0 reads only `well_ms` and `only_linked`, which mean the highest or the lowest grade."""
+        only_linked = len(self.grades_ms) < len(Grade)
+        well_ms = self.grades_ms[Grade.SOUND if only_linked else Grade.FULL]
+        return {"age_ms": self.age_ms, "grades_ms": self.grades_ms, "well_ms": well_ms, "only_linked": only_linked}
+
+    @classmethod
+    def from_json(cls, answer: Mapping[str, Any]) -> Proof:
+        older = [answer["well_ms"]] * (1 if answer["only_linked"] else len(Grade))
+        return cls(answer["age_ms"], tuple(answer.get("grades_ms", older)))
 
 
 class _Heard(NamedTuple):
-    passed_ms: int
-    well_since_ms: int
-    only_linked: bool
+    tried_ms: int
+    reached_since_ms: Mapping[Grade, int]
+
+
+class _Record:
+    """The last fault of one probe that said something about this member."""
+
+    def __init__(self) -> None:
+        self._present: Fault | None = None
+        self._ended: Fault | None = None
+        self._kept_until_ms = self._relapse_until_ms = 0
+        self._is_soon = False
+        """The present fault has begun soon after one that was this member's own."""
+        self.shaky_until_ms = 0
+
+    @property
+    def is_own(self) -> bool:
+        return self._present is not None and self._present.own
+
+    def note(self, fault: Fault | None, now_ms: int) -> None:
+        """Take the present fault of the probe, if it has one."""
+        before = self._present
+        if fault is not None and (fault.own or not fault.inferred):
+            self._is_soon = self._is_soon if before else now_ms < self._relapse_until_ms
+            self._present = replace(fault, fit=fault.fit or before.fit) if before else fault
+        elif before is not None:
+            self._present = None
+            self._end(before, now_ms)
+
+    def _end(self, fault: Fault, now_ms: int) -> None:
+        is_relapse = fault.own and self._is_soon
+        phase, kept_ms = (Phase.FLAPPING, FLAPPING_MS) if is_relapse else (Phase.RECOVERED, RECOVERED_MS)
+        if now_ms + kept_ms >= self._kept_until_ms:
+            self._ended, self._kept_until_ms = replace(fault, phase=phase, holders=()), now_ms + kept_ms
+        if fault.own:
+            self._relapse_until_ms = now_ms + RELAPSE_MS
+        if is_relapse:
+            self.shaky_until_ms = now_ms + RECOVERED_MS
+
+    def ended(self, now_ms: int) -> Fault | None:
+        return self._ended if self._present is None and now_ms < self._kept_until_ms else None
 
 
 @dataclass(slots=True)
@@ -93,25 +173,20 @@ class _Probe:
     users: Users
     due_ms: int
     outcome: Outcome = field(default_factory=lambda: Outcome(Result.UNKNOWN))
+    doubt: Outcome = field(default_factory=lambda: Outcome(Result.UNSURE))
+    """The last failure that was not certain."""
     begun_ms: int = 0
     waits_since_ms: int | None = None
     is_stuck: bool = False
     """The running attempt was published as hanging. Progress of the disk then only delays the fencing."""
     tried_ms: int = 0
     """The beginning of the attempt that `outcome` comes from."""
-    since_ms: int = 0
-    """Since when all attempts have passed, or all have failed."""
+    reached_since_ms: dict[Grade, int] = field(default_factory=dict)
+    missed_since_ms: dict[Grade, int] = field(default_factory=dict)
+    """Since when all attempts have reached a grade, or all have missed it."""
     failures: int = 0
     heard: dict[str, _Heard] = field(default_factory=dict)
-    told: str = ""
-    """The cause of the present fault, or else of the last one."""
-    is_faulty: bool = False
-    ended_ms: int | None = None
-    has_relapsed: bool = False
-
-    @property
-    def passes(self) -> bool:
-        return self.outcome.result in (Result.PASSED, Result.LINKED)
+    record: _Record = field(default_factory=_Record)
 
 
 class Tracker:
@@ -144,16 +219,17 @@ class Tracker:
         probe = self._probes.get(target)
         if probe is None or probe.waits_since_ms is None:
             return
-        has_hung, had_passed = self._hangs(target, probe, now_ms), probe.passes
+        reached = {} if self._hangs(target, probe, now_ms) else probe.reached_since_ms
+        probe.reached_since_ms = {each: reached.get(each, now_ms) for each in outcome.reached}
+        probe.missed_since_ms = {each: probe.missed_since_ms.get(each, probe.begun_ms) for each in outcome.missed}
         probe.outcome, probe.tried_ms, probe.waits_since_ms, probe.is_stuck = outcome, probe.begun_ms, None, False
-        if outcome.result in (Result.UNSURE, Result.SILENT, Result.FAILED):
-            probe.since_ms = probe.since_ms if probe.failures else probe.begun_ms
-            probe.failures += 1
-            probe.due_ms = probe.begun_ms + EAGER_MS
+        if not outcome.missed:
+            probe.failures, probe.heard = 0, {}
             return
-        if has_hung or not had_passed:
-            probe.since_ms = now_ms
-        probe.failures, probe.heard = 0, {}
+        probe.failures += 1
+        probe.due_ms = probe.begun_ms + EAGER_MS
+        if outcome.result is not Result.FAILED:
+            probe.doubt = outcome
 
     # --- proofs ------------------------------------------------------------------------------------------------------
 
@@ -162,22 +238,33 @@ class Tracker:
         found = self._probes.items()
         return [(each, probe.users) for each, probe in found if probe.failures or self._hangs(each, probe, now_ms)]
 
-    def proof(self, kind: Kind, resources: Collection[str], now_ms: int) -> Proof | None:
-        """Return this member's proof for all probes of one kind that these resources need. None if it has none."""
-        wanted = set(resources)
-        own = {each: one for each, one in self._probes.items() if each.kind is kind and wanted & {*one.users.all}}
+    def proof(self, kind: Kind, users: Users, now_ms: int) -> Proof | None:
+        """Return this member's proof for a target of another one. None if it has none."""
+        own = self._counterparts(kind, users)
         for probe in own.values():
             probe.due_ms = min(probe.due_ms, probe.begun_ms + EAGER_MS)
-        covered = {name for probe in own.values() for name in probe.users.all}
-        if not own or not wanted <= covered or not all(self._is_steady(*each, now_ms) for each in own.items()):
-            return None
         probes = own.values()
-        age_ms, well_ms = now_ms - min(each.tried_ms for each in probes), now_ms - max(each.since_ms for each in probes)
-        return Proof(age_ms, well_ms, any(each.outcome.result is Result.LINKED for each in probes))
+        if not own or any(self._hangs(*each, now_ms) for each in own.items()):
+            return None
+        is_shaky = any(now_ms < each.record.shaky_until_ms for each in probes)
+        grades_ms = tuple(
+            now_ms - max(each.reached_since_ms[grade] for each in probes)
+            for grade in ((Grade.SOUND,) if is_shaky else Grade)
+            if all(grade in each.reached_since_ms for each in probes)
+        )
+        return Proof(now_ms - min(each.tried_ms for each in probes), grades_ms) if grades_ms else None
 
-    def _is_steady(self, target: Target, probe: _Probe, now_ms: int) -> bool:
-        is_shaky = probe.has_relapsed and probe.ended_ms is not None and now_ms < probe.ended_ms + RECOVERED_MS
-        return probe.passes and not is_shaky and not self._hangs(target, probe, now_ms)
+    def _counterparts(self, kind: Kind, users: Users) -> dict[Target, _Probe]:
+        """Return the probes of the same places, so that a fault of another disk or network withholds no proof.
+
+        If this member has other places, or the other one names none, all probes of those resources count.
+        """
+        wanted, places = set(users.all), set(users.places)
+        own = {each: one for each, one in self._probes.items() if each.kind is kind and wanted & {*one.users.all}}
+        if not wanted <= {name for probe in own.values() for name in probe.users.all}:
+            return {}
+        same = {each: one for each, one in own.items() if places & {*one.users.places}}
+        return same or own
 
     def on_proof(self, target: Target, member: str, proof: Proof | None, asked_ms: int, now_ms: int) -> None:
         """Take a member's answer. It was made between the two times, and each age is read in the cautious way."""
@@ -185,7 +272,8 @@ class Tracker:
             return
         probe.heard.pop(member, None)
         if proof is not None:
-            probe.heard[member] = _Heard(asked_ms - proof.age_ms, now_ms - proof.well_ms, proof.only_linked)
+            since_ms = {grade: now_ms - ms for grade, ms in zip(Grade, proof.grades_ms, strict=False)}
+            probe.heard[member] = _Heard(asked_ms - proof.age_ms, since_ms)
 
     # --- faults ------------------------------------------------------------------------------------------------------
 
@@ -194,33 +282,23 @@ class Tracker:
         return [fault for each in sorted(self._probes.items()) for fault in self._faults(*each, leaving, now_ms)]
 
     def _faults(self, target: Target, probe: _Probe, leaving: Collection[str], now_ms: int) -> Iterator[Fault]:
-        if (fault := self._active(target, probe, now_ms)) is not None:
-            if not probe.is_faulty:
-                probe.has_relapsed = probe.ended_ms is not None and now_ms < probe.ended_ms + RELAPSE_MS
-            probe.is_faulty, probe.told = True, fault.cause
+        fault = self._hang(target, probe, now_ms) or _failure(target, probe, now_ms)
+        probe.record.note(fault, now_ms)
+        if fault is not None:
             yield fault
-            return
-        if probe.is_faulty:
-            probe.is_faulty, probe.ended_ms = False, now_ms
-        phase, kept_ms = (Phase.FLAPPING, FLAPPING_MS) if probe.has_relapsed else (Phase.RECOVERED, RECOVERED_MS)
         users = tuple(each for each in probe.users.all if each in leaving)
-        if users and probe.ended_ms is not None and now_ms < probe.ended_ms + kept_ms:
-            yield Fault(target.kind, target.item, phase, probe.told, users)
+        if users and (ended := probe.record.ended(now_ms)):
+            yield replace(ended, users=users)
 
-    def _active(self, target: Target, probe: _Probe, now_ms: int) -> Fault | None:
-        kind, item = target
-        if probe.waits_since_ms is not None and self._hangs(target, probe, now_ms):
-            cause = f"the disk of {item} does not answer" if kind is Kind.DISK else "the start of a process hangs"
-            probe.is_stuck, fit = True, _fit(probe, probe.waits_since_ms, now_ms, FENCE_AFTER_MS, now_ms)
-            return Fault(kind, item, Phase.HANGS, cause, *probe.users, fit)
-        if probe.failures < LEAST_FAILURES or probe.tried_ms - probe.since_ms < PATIENCE_MS[kind]:
+    def _hang(self, target: Target, probe: _Probe, now_ms: int) -> Fault | None:
+        if probe.waits_since_ms is None or not self._hangs(target, probe, now_ms):
             return None
-        patience_ms = FENCE_AFTER_MS if kind is Kind.PROCESS else PATIENCE_MS[kind]
-        fit = _fit(probe, probe.since_ms, probe.tried_ms, patience_ms, now_ms)
-        if probe.outcome.result is Result.UNSURE and not fit:
-            return None
-        is_inferred = probe.outcome.result is not Result.FAILED
-        return Fault(kind, item, Phase.FAILS, probe.outcome.cause, *probe.users, fit, is_inferred)
+        (kind, item), users, probe.is_stuck = target, probe.users, True
+        cause = f"the disk of {item} does not answer" if kind is Kind.DISK else "the start of a process hangs"
+        fit = _fit(probe, {Grade.FULL: probe.waits_since_ms}, now_ms, FENCE_AFTER_MS, now_ms)
+        return Fault(
+            kind, item, Phase.HANGS, cause, users.all, users.holders, fit, own=bool(fit) or probe.record.is_own
+        )
 
     @staticmethod
     def _hangs(target: Target, probe: _Probe, now_ms: int) -> bool:
@@ -230,13 +308,35 @@ class Tracker:
         return target.kind is not Kind.NETWORK and (is_late or probe.is_stuck)
 
 
-def _fit(probe: _Probe, first_ms: int, last_ms: int, patience_ms: int, now_ms: int) -> tuple[str, ...]:
-    """Return the members that were well for the patience, while this one failed from `first_ms` to `last_ms`."""
+def _failure(target: Target, probe: _Probe, now_ms: int) -> Fault | None:
+    """Return the fault of a probe that keeps failing. It is certain only after certain failures for the patience."""
+    (kind, item), users, missed = target, probe.users, probe.missed_since_ms
+    lasting = [grade for grade, since_ms in missed.items() if probe.tried_ms - since_ms >= PATIENCE_MS[kind]]
+    if probe.failures < LEAST_FAILURES or not lasting:
+        return None
+    if kind is Kind.PROCESS:  # Only a fencing can follow, and that needs the full proof.
+        fit = _fit(probe, {Grade.FULL: missed[Grade.FULL]}, probe.tried_ms, FENCE_AFTER_MS, now_ms)
+    else:
+        fit = _fit(probe, missed, probe.tried_ms, PATIENCE_MS[kind], now_ms)
+    is_inferred = Grade.SOUND not in lasting
+    told = probe.doubt if is_inferred else probe.outcome
+    if told.result is Result.UNSURE and not fit:
+        return None
+    # A gateway that goes off does not repair this member's cable. Only an answer of a neighbour shows that.
+    is_own = bool(fit) or (probe.record.is_own and not probe.outcome.neighbours)
+    return Fault(kind, item, Phase.FAILS, told.cause, users.all, users.holders, fit, is_inferred, is_own)
 
-    def is_fit(heard: _Heard) -> bool:
-        both_ms = max(first_ms, heard.well_since_ms)
-        is_fresh = heard.passed_ms >= max(both_ms + patience_ms // 2, now_ms - HUNG_MS)
-        is_enough = not heard.only_linked or probe.outcome.result is Result.FAILED
-        return last_ms - both_ms >= patience_ms and is_fresh and is_enough
 
-    return tuple(sorted(member for member, heard in probe.heard.items() if is_fit(heard)))
+def _fit(probe: _Probe, missed: Mapping[Grade, int], last_ms: int, patience_ms: int, now_ms: int) -> tuple[str, ...]:
+    """Return the members that reached a grade for the patience, while this one missed it until `last_ms`."""
+
+    def is_fit(heard: _Heard, grade: Grade) -> bool:
+        both_ms = max(missed[grade], heard.reached_since_ms[grade])
+        is_fresh = heard.tried_ms >= max(both_ms + patience_ms // 2, now_ms - HUNG_MS)
+        return last_ms - both_ms >= patience_ms and is_fresh
+
+    return tuple(
+        member
+        for member, heard in sorted(probe.heard.items())
+        if any(is_fit(heard, grade) for grade in heard.reached_since_ms if grade in missed)
+    )

@@ -84,8 +84,8 @@ def _effect(node: Node, fault: Fault, here: Sequence[Service]) -> tuple[str, Rem
         condition = f"a service suffers from it, and another node has been fit for {FENCE_AFTER_S} s"
         return f"It could not stop {_names(here)}. It is fenced if {condition}.", NOTHING
     if not fault.fit:
-        return f"The cluster leaves {_names(here)} there, because no other node has passed the same probe.", NOTHING
-    condition = "only if a spare may take over, and if that loses no service and no data"
+        return f"The cluster leaves {_names(here)} there, because no other node has proven to be better.", NOTHING
+    condition = "only if a spare may take over and has lesser faults, and if that loses no service and no data"
     return f"The cluster moves {_names(here)} {condition}.", why(here[0].name)
 
 

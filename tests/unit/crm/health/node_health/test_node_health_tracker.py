@@ -12,6 +12,7 @@ from crm.health.node_health.tracker import (
     HUNG_MS,
     RECOVERED_MS,
     Outcome,
+    Proof,
     Result,
     Target,
     Tracker,
@@ -20,6 +21,8 @@ from crm.health.node_health.tracker import (
 
 NETWORK, DISK, PROCESS = Target(Kind.NETWORK, "eth0"), Target(Kind.DISK, "/"), Target(Kind.PROCESS)
 HANGS = None
+GATEWAY_OFF, CUT = (Outcome(Result.SILENT, "broken", neighbours) for neighbours in (True, False))
+WITHOUT_GATEWAY, ALONE = Outcome(Result.LINKED, neighbours=True), Outcome(Result.UNSURE, "broken", neighbours=False)
 
 
 class Pair:
@@ -37,11 +40,13 @@ class Pair:
             for tracker, result in ((self.here, here), (self.there, there)):
                 tracker.take(self.now)
                 if result is not HANGS:
-                    tracker.on_outcome(self.target, Outcome(result, "broken"), self.now)
+                    outcome = result if isinstance(result, Outcome) else Outcome(result, "broken")
+                    tracker.on_outcome(self.target, outcome, self.now)
                 elif busy:
                     tracker.on_progress(self.target, self.now)
-            for target, users in self.here.suspects(self.now):
-                self.here.on_proof(target, "n2", self.there.proof(target.kind, users.all, self.now), self.now, self.now)
+            for asker, other, name in ((self.here, self.there, "n2"), (self.there, self.here, "n1")):
+                for target, users in asker.suspects(self.now):
+                    asker.on_proof(target, name, other.proof(target.kind, users, self.now), self.now, self.now)
             self.there.faults(["shop"], self.now)
             told += self.here.faults(["shop"], self.now)
         return told
@@ -54,7 +59,7 @@ def fit(faults):
 @pytest.mark.parametrize(("target", "seconds"), [(NETWORK, 6), (DISK, 16)])
 def test_a_lasting_failure_names_the_member_that_passes(target, seconds):
     last = Pair(target).live(seconds, Result.FAILED)[-1]
-    assert last == Fault(target.kind, target.item, Phase.FAILS, "broken", ("shop",), ("shop",), ("n2",))
+    assert last == Fault(target.kind, target.item, Phase.FAILS, "broken", ("shop",), ("shop",), ("n2",), own=True)
 
 
 @pytest.mark.parametrize("target", [NETWORK, DISK, PROCESS])
@@ -109,6 +114,13 @@ def test_a_member_that_cannot_start_a_process_waits_as_long_as_for_a_disk_that_h
         (Result.UNSURE, Result.PASSED, True, True),
         (Result.UNSURE, Result.UNSURE, False, False),
         (Result.UNKNOWN, Result.PASSED, False, False),
+        (Result.FAILED, Result.SILENT, True, True),
+        (Result.FAILED, ALONE, True, True),
+        (CUT, GATEWAY_OFF, True, True),
+        (CUT, CUT, True, False),
+        (ALONE, WITHOUT_GATEWAY, True, True),
+        (GATEWAY_OFF, WITHOUT_GATEWAY, True, False),
+        (Result.SILENT, GATEWAY_OFF, True, False),
     ],
 )
 def test_a_proof_has_to_be_stronger_than_the_doubt(here, there, is_told, is_fit):
@@ -118,9 +130,52 @@ def test_a_proof_has_to_be_stronger_than_the_doubt(here, there, is_told, is_fit)
 
 def test_a_member_gives_no_proof_for_a_resource_that_it_does_not_probe():
     pair = Pair(NETWORK)
-    assert pair.there.proof(Kind.NETWORK, ["shop"], pair.now)
-    assert pair.there.proof(Kind.NETWORK, ["shop", "wiki"], pair.now) is None
-    assert pair.there.proof(Kind.DISK, ["shop"], pair.now) is None
+    assert pair.there.proof(Kind.NETWORK, Users(("shop",)), pair.now)
+    assert pair.there.proof(Kind.NETWORK, Users(("shop", "wiki")), pair.now) is None
+    assert pair.there.proof(Kind.DISK, Users(("shop",)), pair.now) is None
+
+
+def test_a_fault_of_another_disk_withholds_no_proof_from_a_member_that_names_its_places():
+    spare, shared = Tracker(), Target(Kind.DISK, "/mnt")
+    spare.use({DISK: Users(("shop",), (), ("/srv",)), shared: Users(("shop",), (), ("/mnt/a",))}, 0)
+    spare.take(0)
+    spare.on_outcome(DISK, Outcome(Result.PASSED), 0)
+    spare.on_outcome(shared, Outcome(Result.FAILED), 0)
+    asked = [("/srv",), ("/mnt/a",), ("/srv", "/mnt/a"), ("/elsewhere",), ()]
+    assert [each for each in asked if spare.proof(Kind.DISK, Users(("shop",), (), each), 1)] == [("/srv",)]
+
+
+@pytest.mark.parametrize(
+    ("grades_ms", "well_ms", "only_linked"), [((9,), 9, True), ((9, 7), 9, True), ((9, 7, 5), 5, False)]
+)
+def test_a_proof_claims_no_more_to_or_from_a_member_of_the_last_release(grades_ms, well_ms, only_linked):
+    answer = Proof(1, grades_ms).to_json()
+    assert Proof.from_json(answer) == Proof(1, grades_ms)
+    del answer["grades_ms"]
+    assert answer == {"age_ms": 1, "well_ms": well_ms, "only_linked": only_linked}
+    assert Proof.from_json(answer).grades_ms == (well_ms,) * (1 if only_linked else 3)
+
+
+def test_a_short_loss_of_the_carrier_does_not_make_a_long_silence_certain():
+    pair = Pair(NETWORK)
+    told = [each for here, s in ((GATEWAY_OFF, 60), (Result.FAILED, 2)) for each in pair.live(s, here, GATEWAY_OFF)]
+    assert all(each.inferred for each in told) and not fit(told)
+
+
+def test_a_silence_that_both_members_hear_leaves_no_record_and_is_no_first_fault():
+    pair = Pair(NETWORK)
+    pair.live(20, GATEWAY_OFF, GATEWAY_OFF)
+    assert not pair.live(5)
+    pair.live(10, Result.FAILED)
+    assert pair.live(5)[-1].phase is Phase.RECOVERED
+
+
+def test_a_fault_stays_a_members_own_while_the_gateway_is_off_until_a_neighbour_answers():
+    pair = Pair(NETWORK)
+    pair.live(10, CUT)
+    assert all(each.own for each in pair.live(60, CUT, CUT))
+    present, ended = pair.live(5, GATEWAY_OFF, GATEWAY_OFF)[-2:]
+    assert (present.own, ended.phase, ended.fit) == (False, Phase.RECOVERED, ("n2",))
 
 
 def test_an_ended_fault_stays_on_record_and_longer_after_a_relapse():
@@ -131,13 +186,14 @@ def test_an_ended_fault_stays_on_record_and_longer_after_a_relapse():
         assert [each.phase for each in after] == [phase] * (kept_ms // 1000)
 
 
-def test_a_member_that_flaps_is_not_fit_until_it_has_been_steady():
+@pytest.mark.parametrize(("here", "waits"), [(Result.SILENT, True), (Result.FAILED, False)])
+def test_a_member_that_flaps_is_at_first_fit_only_against_a_certain_fault(here, waits):
     pair = Pair(NETWORK)
     for _ in range(2):
         pair.live(5)
         pair.live(10, there=Result.FAILED)
-    assert not fit(pair.live(RECOVERED_MS // 1000 - 1, Result.FAILED))
-    assert fit(pair.live(5, Result.FAILED))
+    assert fit(pair.live(RECOVERED_MS // 1000 - 1, here)) is not waits
+    assert fit(pair.live(5, here))
 
 
 @pytest.mark.parametrize("seed", range(20))
