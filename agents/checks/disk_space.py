@@ -81,7 +81,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
                 found[path] = HostProblem(Unmet.DISK_FULL, cause, "the kernel says why", "dmesg", path, item=FAILED)
             continue
         point = str(next(filter(os.path.ismount, (place, *place.parents)), "/"))
-        if is_written or not disk.f_flag & os.ST_RDONLY or _was_writable(point):
+        if is_written or not is_read_only_on_purpose(point, disk):
             found[point] = judge(point, disk, warned=written_path(point) in warned, refuses=refuses)
     return list(filter(None, found.values()))
 
@@ -102,10 +102,12 @@ def _volume_at(point: str) -> str:
     return next((each.name for each in same if each.match("/run/vigil-volumes/mounts/*")), "")
 
 
-def _was_writable(point: str) -> bool:
-    """Return whether the kernel has made a disk read-only. Unlike mount(8), it leaves the flag of the mount alone."""
+def is_read_only_on_purpose(point: str, disk: os.statvfs_result) -> bool:
+    """Return whether a person has made a mount read-only. Unlike mount(8), the kernel leaves the mount's flag alone."""
+    if not disk.f_flag & os.ST_RDONLY:
+        return False
     kind, for_writing = _mount(point)
-    return for_writing and kind in _READ_ONLY_AFTER_ERRORS
+    return not (for_writing and kind in _READ_ONLY_AFTER_ERRORS)
 
 
 def _mount(point: str) -> tuple[str, bool]:

@@ -106,7 +106,7 @@ class NodeHealth:
         self._locate_ms[kind] = now_ms() + LOCATE_MS
         wanted = [each for each in required.stated if each.kind is kind]
         for primitive, top in required.inspected if kind is Kind.DISK else ():
-            wanted += (Requirement(kind, top, path) for path in self._folders_of(primitive))
+            wanted += (Requirement(kind, top, path, writes=False) for path in self._folders_of(primitive))
         try:
             found = await self._probes.locate(kind, wanted, required.mounted)
         except (OSError, ValueError, RuntimeError) as error:

@@ -21,7 +21,7 @@ from ipaddress import ip_address
 from pathlib import Path, PurePath
 from typing import Any, Final, TypeVar
 
-from agents.checks.disk_space import LOST
+from agents.checks.disk_space import LOST, is_read_only_on_purpose
 from agents.common.foreign_text import unescape_path
 from agents.common.linux import mount_table, writability
 from agents.common.linux.mount_table import Mount
@@ -84,7 +84,8 @@ class NodeTests:
         self._addresses: frozenset[str] = frozenset()
         self._mounts: dict[str, Mount] = {}
         self._counters: dict[str, Path] = {}
-        self._written: set[str] = set()
+        self._written: frozenset[str] = frozenset()
+        """The mount points on which a service must write."""
         self._below_volumes: set[str] = set()
 
     @staticmethod
@@ -146,7 +147,8 @@ class NodeTests:
     def _disks(self, mounted: Collection[str], requirements: Collection[Requirement]) -> dict[Requirement, str | None]:
         """Return one mount point for each file system, although it may be mounted in several places.
 
-        A volume gets the device below DRBD instead.
+        A volume gets the device below DRBD instead. A folder that is mounted read-only is not probed, unless the
+        service must write there.
         """
         mounts, moving = mount_table.read(), {*mounted, *map(os.path.realpath, mounted)}
         on: dict[Requirement, Mount | None] = {}
@@ -154,13 +156,15 @@ class NodeTests:
         for each in (each for each in requirements if not each.volume):
             real = os.path.realpath(unescape_path(each.place))
             moves = any(PurePath(path).is_relative_to(point) for path in (each.place, real) for point in moving)
-            on[each] = None if moves else mount_table.of(mounts, real)
+            mount = None if moves else mount_table.of(mounts, real)
+            on[each] = mount if mount and (mount.writable or each.writes) else None
         chosen: dict[str, Mount] = {}
         for mount in sorted(filter(None, on.values()), key=lambda each: (not each.writable, len(each.point))):
             chosen.setdefault(mount.device, mount)
         self._mounts = self._mounts | {each.point: each for each in chosen.values()}
         self._counters = {each.point: _counters_of(each) for each in chosen.values()}
         self._counters |= {disk: local_disk.statistics(disk) for disk in below.values() if disk}
+        self._written = frozenset(chosen[mount.device].point for each, mount in on.items() if mount and each.writes)
         self._below_volumes.update(filter(None, below.values()))
         return below | {each: mount and chosen[mount.device].point for each, mount in on.items()}
 
@@ -171,13 +175,19 @@ class NodeTests:
             else:
                 _write_block(self._mounts[point])
         except OSError as error:
-            if error.errno == errno.EROFS and point in self._written:
-                return Outcome(Result.FAILED, f"the disk of {point} has become read-only")
+            if error.errno == errno.EROFS:
+                return self._judge_read_only(point)
             if error.errno in _DAMAGED:
                 return Outcome(Result.FAILED, f"the disk of {point} fails: {error.strerror}")
             return Outcome(Result.UNKNOWN)
-        self._written.add(point)
         return Outcome(Result.PASSED)
+
+    def _judge_read_only(self, point: str) -> Outcome:
+        with suppress(OSError):
+            if point not in self._below_volumes and is_read_only_on_purpose(point, os.statvfs(point)):
+                cause = f"{point} is mounted read-only"
+                return Outcome(Result.FAILED, cause) if point in self._written else Outcome(Result.PASSED)
+        return Outcome(Result.FAILED, f"the disk of {point} has become read-only")
 
 
 def _members(resolved: Any) -> Iterable[str]:

@@ -29,6 +29,7 @@ class Requirement(NamedTuple):
     """What one top-level resource needs. `place`: an address or a path. `nic`: the interface, if a person has named it.
 
     `holds`: the resource has its data or its address there. `volume`: it needs the disk below that volume.
+    `writes`: it cannot work if that disk is read-only.
     """
 
     kind: Kind
@@ -37,6 +38,7 @@ class Requirement(NamedTuple):
     nic: str = ""
     holds: bool = True
     volume: str = ""
+    writes: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -85,18 +85,18 @@ def test_a_probe_of_a_disk_leaves_no_file(mounted):
 
 
 @pytest.mark.parametrize(
-    ("number", "at_first", "later"),
+    ("number", "result"),
     [
-        (errno.EIO, Result.FAILED, Result.FAILED),
-        (errno.EROFS, Result.UNKNOWN, Result.FAILED),
-        (errno.ENOSPC, Result.UNKNOWN, Result.UNKNOWN),
-        (errno.EACCES, Result.UNKNOWN, Result.UNKNOWN),
+        (errno.EIO, Result.FAILED),
+        (errno.EROFS, Result.FAILED),
+        (errno.ENOSPC, Result.UNKNOWN),
+        (errno.EACCES, Result.UNKNOWN),
     ],
 )
-def test_a_full_or_purposely_read_only_disk_is_no_fault(mounted, number, at_first, later):
+def test_an_error_is_a_fault_whatever_came_before_and_a_full_disk_is_none(mounted, number, result):
     with pytest.MonkeyPatch.context() as patch:
-        assert tried(mounted, lambda: None, failing(patch, number)) == [Result.PASSED, later]
-        assert tried(mounted, lambda: None) == [at_first]
+        assert tried(mounted, lambda: None, failing(patch, number)) == [Result.PASSED, result]
+        assert tried(mounted, lambda: None) == [result]
 
 
 def test_a_file_system_that_the_cluster_mounts_is_left_alone_also_behind_a_link(tmp_path):
