@@ -3,6 +3,12 @@
 
 `messaging.links.witness_probe` asks that about the whole node, before a split is decided. This module asks it for the
 services on one network, again and again. Its calls block, so they belong in a thread.
+
+A machine is a gateway while a route names it. If there is no gateway, or none answers, the other members and the
+neighbours show whether the cable works.
+
+Each question is a broadcast, and a switch with ARP inspection disables a port that sends too many. So the probe asks
+one machine at a time, and begins with the one that has answered last.
 """
 
 from __future__ import annotations
@@ -14,17 +20,20 @@ import select
 import socket
 import struct
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from enum import Enum, auto
-from typing import Final
+from typing import Final, NamedTuple
 
 from messaging.links import arp, witnesses
 from messaging.links.witness_probe import kernel_tables
 from messaging.links.witnesses import Tables, Witness
 
-REPEATS: Final = 4
-WAIT_S: Final = 0.2
-"""Time for the answer to each repetition of the question."""
+SPACING_S: Final = 0.25
+"""Least time between two questions."""
+LAST_WAIT_S: Final = 0.15
+"""Time for the answer to the last question. So a check of the gateways ends before the next one is due."""
+GATEWAY_CHECKS: Final = 4
+"""So many checks of a silence ask only the gateways, because further questions would delay the services' move."""
 CHOOSE_EVERY: Final = 10
 """The witnesses are chosen again at every so many checks, and after each silence."""
 _ETHERNET: Final = 1
@@ -34,14 +43,23 @@ _REQUEST: Final = struct.Struct("16sH22x")
 
 
 class Reach(Enum):
+    """What the carrier and the gateways show."""
+
     ANSWERED = auto()
     LINKED = auto()
-    """The interface has a carrier. No witness says more."""
+    """The interface has a carrier. No witness speaks against it."""
     DOWN = auto()
     GATEWAY_LOST = auto()
     """A gateway has answered before, and none does now."""
     NOBODY = auto()
-    """Nobody answers, but all who were asked may be off."""
+    """Those who should answer do not, but they may be off."""
+
+
+class Check(NamedTuple):
+    """`neighbours`: whether a neighbour or a member has answered. None: that is not known."""
+
+    reach: Reach
+    neighbours: bool | None = None
 
 
 def interface_for(tables: Tables, address: str, named: str) -> str:
@@ -57,52 +75,60 @@ def interface_for(tables: Tables, address: str, named: str) -> str:
 class InterfaceProbe:
     def __init__(self, interface: str) -> None:
         self._interface = interface
-        self._outside: tuple[Witness, ...] = ()
-        self._members: tuple[Witness, ...] = ()
-        self._are_gateways = False
+        self._gateways: list[Witness] = []
+        self._members: list[Witness] = []
+        self._neighbours: list[Witness] = []
         self._have_answered: set[str] = set()
-        self._checks_left = 0
+        self._last_answer = ""
+        self._checks_left = self._silences = 0
+        self._next_question_s = 0.0
 
-    def ask(self, members: Collection[str], resources: Collection[str]) -> Reach:
+    def ask(self, members: Collection[str], resources: Collection[str]) -> Check:
         """Check the interface once. `members` and `resources` are addresses, as in `witnesses.choose`."""
-        if not _asked(self._interface, _SIOCGIFFLAGS) & _IFF_RUNNING:
-            self._checks_left = 0
-            return Reach.DOWN
+        if not is_running(self._interface):
+            self._checks_left = self._silences = 0
+            return Check(Reach.DOWN)
         if not self._checks_left:
             self._choose(members, resources)
         self._checks_left -= 1
         try:
-            answers = self._answers(self._outside)
-            self._have_answered |= answers
-            if answers:
-                return Reach.ANSWERED
-            self._checks_left = 0 if self._outside else self._checks_left
-            return self._after_silence()
+            return self._ask_gateways() if self._gateways else self._ask_without_gateway()
         except OSError:  # Packet sockets are not permitted, or the interface has just gone.
-            return Reach.LINKED
+            return Check(Reach.LINKED)
 
-    def _after_silence(self) -> Reach:
-        if self._are_gateways:
-            is_lost = any(each.address in self._have_answered for each in self._outside)
-            return Reach.GATEWAY_LOST if is_lost else Reach.NOBODY
-        # The neighbours may have been switched off. Another member that answers shows that the cable works.
-        return Reach.NOBODY if self._members and not self._answers(self._members) else Reach.LINKED
+    def _ask_gateways(self) -> Check:
+        if self._is_answered(self._gateways):
+            self._have_answered.add(self._last_answer)
+            self._silences = 0
+            return Check(Reach.ANSWERED)
+        self._checks_left, self._silences = 0, self._silences + 1
+        reach = Reach.GATEWAY_LOST if self._have_answered else Reach.NOBODY
+        return Check(reach, self._ask_neighbours() if self._silences > GATEWAY_CHECKS else None)
+
+    def _ask_without_gateway(self) -> Check:
+        neighbours = self._ask_neighbours()
+        return Check(Reach.NOBODY if neighbours is False else Reach.LINKED, neighbours)
+
+    def _ask_neighbours(self) -> bool | None:
+        """Return whether somebody answers. Neighbours may be off, so their silence counts only beside a member's."""
+        if self._is_answered([*self._members, *self._neighbours]):
+            return True
+        self._checks_left = 0 if self._members or self._neighbours else self._checks_left
+        return False if self._members else None
 
     def _choose(self, members: Collection[str], resources: Collection[str]) -> None:
-        """Keep a gateway whose route has gone, because the kernel deletes it when the interface is set down."""
         self._checks_left = CHOOSE_EVERY
         if not _has_neighbours(self._interface):
             return
-        tables = kernel_tables()
-        found, are_gateways = witnesses.on_interface(tables, self._interface, {*members, *resources})
-        if are_gateways or not self._are_gateways:
-            self._outside, self._are_gateways = tuple(found), are_gateways
-        near = (each for each in members if witnesses.interface_of(tables, each) == self._interface)
-        self._members = tuple(Witness(each, self._interface) for each in near if not _is_own(each))
-        self._have_answered &= {each.address for each in self._outside}
+        interface, tables = self._interface, kernel_tables()
+        self._gateways = witnesses.gateways_on(tables, interface, {*members, *resources})
+        self._have_answered &= {each.address for each in self._gateways}
+        self._neighbours = witnesses.neighbours_on(tables, interface, {*members, *resources})
+        near = (each for each in sorted(members) if witnesses.interface_of(tables, each) == interface)
+        self._members = [Witness(each, interface) for each in near if not _is_own(each)][: witnesses.MAX_WITNESSES]
 
-    def _answers(self, asked: Collection[Witness]) -> set[str]:
-        """Ask several times, until somebody answers. An answer waits in its socket, however busy this machine is."""
+    def _is_answered(self, asked: Sequence[Witness]) -> bool:
+        """Ask in turn, until somebody answers. An answer waits in its socket, however busy this machine is."""
         wanted = {each.address for each in asked}
         with contextlib.ExitStack() as stack:
             versions = {each.version for each in asked}
@@ -112,17 +138,25 @@ class InterfaceProbe:
             sockets = select.poll()
             for asker in askers.values():
                 sockets.register(asker, select.POLLIN)
-            for _ in range(REPEATS if asked else 0):
-                for witness in asked:
-                    askers[witness.version].ask(witness.address)
-                if found := _collect(sockets, askers.values(), wanted):
-                    return found
-        return set()
+            turns = witnesses.take_turns(asked, self._last_answer)
+            for number, witness in enumerate(turns, 1):
+                time.sleep(max(0.0, self._next_question_s - time.monotonic()))
+                askers[witness.version].ask(witness.address)
+                self._next_question_s = time.monotonic() + SPACING_S
+                wait_s = SPACING_S if number < len(turns) else LAST_WAIT_S
+                if found := _collect(sockets, askers.values(), wanted, time.monotonic() + wait_s):
+                    self._last_answer = min(found)
+                    return True
+        return False
 
 
-def _collect(sockets: select.poll, askers: Collection[arp.Asker], wanted: set[str]) -> set[str]:
+def is_running(interface: str) -> bool:
+    """Return whether an interface is up and has a carrier."""
+    return bool(_asked(interface, _SIOCGIFFLAGS) & _IFF_RUNNING)
+
+
+def _collect(sockets: select.poll, askers: Collection[arp.Asker], wanted: set[str], until_s: float) -> set[str]:
     """Wait for an answer. The sockets also get the other machines' questions."""
-    until_s = time.monotonic() + WAIT_S
     while True:
         left_s = max(0.0, until_s - time.monotonic())
         sockets.poll(left_s * 1000)

@@ -3,13 +3,15 @@
 `messaging.links.witnesses` chooses them, and `messaging.links.arp` sends the questions.
 
 It asks them from time to time, to know whether any of them answers. If a node may be lost, `look` asks them at once.
-The sockets exist only while it asks. At other times this process receives none of the segment's traffic.
+The sockets exist only while it asks. At other times this process receives none of the segment's traffic. Each question
+is a broadcast, so it asks one witness at a time, and only one in each round of a lasting silence.
 
 If there are no witnesses, it checks whether the links to the clients are up. Uncertain results are valid for `HOLD_S`:
 no carrier without any witness, or no answer from machines that are not gateways.
 
 While the witnesses answer, they are chosen again regularly. If none answers, the previous ones stay in use for a while,
-because a cut cable may have removed the addresses and routes from which they were found.
+because a cut cable may have removed the addresses and routes from which they were found. But a gateway is forgotten if
+only its route has gone.
 """
 
 from __future__ import annotations
@@ -17,13 +19,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
 
 from messaging.config import MessagingConfig
 from messaging.links import arp, witnesses
-from messaging.links.witnesses import Outlook, Tables
+from messaging.links.witnesses import Outlook, Tables, Witness
 from messaging.quorum.network_state import Finding, look_ms
 
 REST_S = 10.0
@@ -42,7 +44,6 @@ MAX_TABLE_BYTES = 1 << 18
 The heartbeats wait meanwhile, and a router with BGP has a million routes.
 """
 
-REPEATS = 4
 log = logging.getLogger("messaging")
 
 
@@ -60,6 +61,8 @@ class WitnessProbe:
         self._resources: frozenset[str] = frozenset()
         self._outlook = Outlook()
         self._answers: frozenset[str] = frozenset()
+        self._last_answer = ""
+        self._dark_rounds = 0
         self._word = Finding.UNKNOWN
         self._bright_s = 0.0
         """Last time at which the network was not known to be down."""
@@ -103,10 +106,8 @@ class WitnessProbe:
     async def _run(self, *, urgent: bool) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            if self._word is not Finding.BLIND or loop.time() - self._bright_s > FORGET_S:
-                self._choose()
-            answers = await self._round() if self._outlook.witnesses and self._permitted else frozenset()
-            self._answers = answers
+            self._choose(in_the_dark=self._word is Finding.BLIND and loop.time() - self._bright_s <= FORGET_S)
+            self._answers = await self._round(self._turns(urgent=urgent))
             word = self._judge(urgent=urgent)
             if word is not Finding.BLIND:
                 self._bright_s = loop.time()
@@ -129,7 +130,7 @@ class WitnessProbe:
             return Finding.UNKNOWN
         return Finding.LINKED if any(map(has_carrier, outlook.interfaces)) else Finding.BLIND
 
-    def _choose(self) -> None:
+    def _choose(self, *, in_the_dark: bool) -> None:
         """Choose witnesses from the kernel's current tables. Keep the earlier ones if the tables offer none."""
         try:
             tables = kernel_tables()
@@ -137,32 +138,44 @@ class WitnessProbe:
             log.warning("the kernel's routes cannot be read: %s", error)
             return
         found = witnesses.choose(tables, own=self._own, members=self._members, resources=self._resources)
+        if in_the_dark and not self._has_only_other_routes(found):
+            return
         if found.interfaces and found != self._outlook:
             names = ", ".join(each.address for each in found.witnesses) or "nobody to ask"
             log.info("whether this node has its network: %s, on %s", names, ", ".join(found.interfaces))
             self._outlook = found
 
-    async def _round(self) -> frozenset[str]:
-        """Ask all witnesses several times, until one answers. Return the addresses that have answered."""
+    def _has_only_other_routes(self, found: Outlook) -> bool:
+        """Return whether the interfaces of the gateways still have their addresses and their carrier."""
+        before = self._outlook
+        return before.certain and found.interfaces == before.interfaces and all(map(has_carrier, found.interfaces))
+
+    def _turns(self, *, urgent: bool) -> list[Witness]:
+        """Return whom to ask in this round, one after the other."""
+        turns = witnesses.take_turns(self._outlook.witnesses if self._permitted else (), self._last_answer)
+        is_dark = not urgent and not self._answers and self._word in (Finding.BLIND, Finding.UNKNOWN)
+        self._dark_rounds = self._dark_rounds + 1 if is_dark else 0
+        return [turns[self._dark_rounds % len(turns)]] if turns and self._dark_rounds > 1 else turns
+
+    async def _round(self, turns: Sequence[Witness]) -> frozenset[str]:
+        """Ask until a witness answers. Return the addresses that have answered."""
         loop = asyncio.get_running_loop()
         heard = asyncio.Event()
         answers: set[str] = set()
         with contextlib.ExitStack() as stack:
             askers: dict[tuple[str, int], arp.Asker] = {}
-            for way in {(each.interface, each.version) for each in self._outlook.witnesses}:
+            for way in {(each.interface, each.version) for each in turns}:
                 with contextlib.suppress(OSError):  # a missing interface counts as no answer
                     askers[way] = asker = self._open(*way)
                     stack.callback(asker.close)
                     loop.add_reader(asker.fileno(), self._read, asker, answers, heard)
                     stack.callback(loop.remove_reader, asker.fileno())
-            for _ in range(REPEATS):
-                for witness in self._outlook.witnesses:
-                    if (witness.interface, witness.version) in askers:
-                        askers[witness.interface, witness.version].ask(witness.address)
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(self._look_s / REPEATS):
-                        await heard.wait()
-                        break
+            for witness in turns:
+                if (witness.interface, witness.version) in askers:
+                    askers[witness.interface, witness.version].ask(witness.address)
+                if await _is_set_within(heard, self._look_s / len(turns)):
+                    break
+        self._last_answer = min(answers, default=self._last_answer)
         return frozenset(answers)
 
     def _open(self, interface: str, version: int) -> arp.Asker:
@@ -179,6 +192,13 @@ class WitnessProbe:
             if who in known:
                 answers.add(who)
                 heard.set()
+
+
+async def _is_set_within(event: asyncio.Event, limit_s: float) -> bool:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(limit_s):
+            await event.wait()
+    return event.is_set()
 
 
 def kernel_tables() -> Tables:

@@ -16,11 +16,14 @@ from __future__ import annotations
 
 import heapq
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from itertools import cycle, islice
 
 MAX_WITNESSES = 4
+LEAST_QUESTIONS = 4
+"""Only so many questions without an answer are a silence, because a packet may be lost."""
 _ROUTE_UP, _ROUTE_GATEWAY, _ROUTE_REJECT = 0x1, 0x2, 0x200
 _ARP_COMPLETE = 0x2
 
@@ -143,18 +146,28 @@ def choose(tables: Tables, *, own: Collection[str], members: Collection[str], re
     found: list[Witness] = []
     certain = False
     for interface in sorted(interfaces):
-        near, are_gateways = on_interface(tables, interface, strangers)
-        certain = certain or are_gateways
-        found += near
+        gateways = gateways_on(tables, interface, strangers)
+        certain = certain or bool(gateways)
+        found += gateways or neighbours_on(tables, interface, strangers)
     return Outlook(tuple(found), certain, tuple(sorted(interfaces)))
 
 
-def on_interface(tables: Tables, interface: str, excluded: Collection[str]) -> tuple[list[Witness], bool]:
-    """Return the witnesses on one interface, and whether they are gateways. `excluded`: the cluster's own addresses."""
-    near = [route for route in tables.routes if route.interface == interface and route.gateway is not None]
-    gateways = {Witness(str(route.gateway), interface) for route in near if str(route.gateway) not in excluded}
-    others = {each for each in tables.neighbours if each.interface == interface and each.address not in excluded}
-    return heapq.nsmallest(MAX_WITNESSES, gateways or others), bool(gateways)
+def gateways_on(tables: Tables, interface: str, excluded: Collection[str]) -> list[Witness]:
+    """Return the first gateways on one interface. `excluded`: the cluster's own addresses."""
+    near = {str(route.gateway) for route in tables.routes if route.interface == interface and route.gateway is not None}
+    return heapq.nsmallest(MAX_WITNESSES, (Witness(each, interface) for each in near if each not in excluded))
+
+
+def neighbours_on(tables: Tables, interface: str, excluded: Collection[str]) -> list[Witness]:
+    """Return the first neighbours on one interface. `excluded`: the cluster's own addresses."""
+    near = {each for each in tables.neighbours if each.interface == interface and each.address not in excluded}
+    return heapq.nsmallest(MAX_WITNESSES, near)
+
+
+def take_turns(asked: Sequence[Witness], first: str) -> list[Witness]:
+    """Return whom the questions of one check go to: each witness in turn, beginning with the address `first`."""
+    ordered = sorted(asked, key=lambda each: each.address != first)
+    return list(islice(cycle(ordered), max(LEAST_QUESTIONS, len(ordered))))
 
 
 def interface_of(tables: Tables, address: str) -> str:

@@ -29,12 +29,36 @@ async def main(point):
             print(result.name, bool((await machine.locate(Kind.DISK, [wanted], ()))[wanted]))
 asyncio.run(main(sys.argv[1]))
 """
+INTERFACE = """
+import socket, subprocess, sys, time
+from messaging.links import arp, interface_probe
+asked, ask = [], arp.ArpAsker.ask
+arp.ArpAsker.ask = lambda self, address: (asked.append(time.monotonic()), ask(self, address))
+interface_probe.GATEWAY_CHECKS = 1
+probe = interface_probe.InterfaceProbe("d0")
+for change in sys.argv[1:]:
+    subprocess.run(change, shell=True, check=True)
+    before = len(asked)
+    reach, neighbours = probe.ask(["192.0.2.1", "192.0.2.2"], [])
+    print(reach.name, neighbours, len(asked) - before)
+assert all(later - earlier >= interface_probe.SPACING_S for earlier, later in zip(asked, asked[1:]))
+"""
 
 
 @pytest.fixture
 def network(tmp_path: Path) -> Iterator[Namespace]:
     with Namespace(tmp_path) as made:
         yield made
+
+
+@pytest.fixture
+def far(network: Namespace, tmp_path: Path) -> Iterator[str]:
+    """Provide the prefix of commands at the other end of the cable, which is a member and a router."""
+    with Namespace(tmp_path) as other:
+        network.run(f"ip link set d1 netns {other.enter()[2]} name far; ip address add 192.0.2.1/24 dev d0")
+        other.run("ip address add 192.0.2.2/24 dev far; ip address add 192.0.2.254/24 dev far; ip link set far up")
+        network.run("until ip link show d0 | grep -q 'state UP'; do :; done; ip route add default via 192.0.2.254")
+        yield shlex.join(other.enter())
 
 
 def python(network: Namespace, script: str, *arguments: str) -> list[str]:
@@ -48,3 +72,17 @@ def test_a_remount_by_a_person_is_a_fault_only_while_the_service_cannot_write_it
     found = python(network, DISK, str(tmp_path))
     assert found[:3] == ["PASSED True", "FAILED True", "PASSED True"]
     assert found[3:] == ["PASSED True", "PASSED False", "PASSED True"]
+
+
+def test_a_silent_gateway_is_asked_until_its_route_is_gone(network: Namespace, far: str) -> None:
+    changes = ("true", f"{far} ip address del 192.0.2.254/24 dev far", "true", "ip route del default")
+    found = [each.rpartition(" ")[0] for each in python(network, INTERFACE, *changes)]
+    assert found == ["ANSWERED None", "GATEWAY_LOST None", "GATEWAY_LOST True", "LINKED True"]
+
+
+def test_neighbours_that_are_off_get_no_storm_of_broadcasts(network: Namespace, far: str) -> None:
+    network.run("ip route del default")
+    for number in range(10, 20):
+        network.run(f"ip neighbour add 192.0.2.{number} lladdr 02:00:00:00:00:{number} dev d0 nud stale")
+    found = python(network, INTERFACE, "true", f"{far} ip address flush dev far")
+    assert found[0].startswith("LINKED True") and found[1] == "NOBODY False 5"

@@ -30,7 +30,7 @@ from crm.cib.records.node_faults import Kind
 from crm.daemon.base.own_thread import in_own_thread
 from crm.health.node_health.requirements import Requirement
 from crm.health.node_health.tracker import Outcome, Result, Target
-from messaging.links.interface_probe import InterfaceProbe, Reach, interface_for
+from messaging.links.interface_probe import Check, InterfaceProbe, Reach, interface_for
 from messaging.links.witness_probe import kernel_tables
 
 _REMOTE: Final = ("nfs", "cifs", "smb", "fuse", "ceph", "9p", "virtiofs", "autofs")
@@ -39,11 +39,11 @@ _DAMAGED: Final = (*LOST, errno.EUCLEAN, errno.EBADMSG)
 _WRITES: Final = 4
 """The field with the completed writes in a block device's `stat` (Linux's Documentation/block/stat.rst)."""
 _REACHES: Final = {
-    Reach.ANSWERED: Outcome(Result.PASSED),
-    Reach.LINKED: Outcome(Result.LINKED),
-    Reach.DOWN: Outcome(Result.FAILED, "{} has no carrier"),
-    Reach.GATEWAY_LOST: Outcome(Result.SILENT, "the gateway on {} does not answer"),
-    Reach.NOBODY: Outcome(Result.UNSURE, "no machine on {} answers"),
+    Reach.ANSWERED: (Result.PASSED, ""),
+    Reach.LINKED: (Result.LINKED, ""),
+    Reach.DOWN: (Result.FAILED, "{} has no carrier"),
+    Reach.GATEWAY_LOST: (Result.SILENT, "the gateway on {} does not answer"),
+    Reach.NOBODY: (Result.UNSURE, "no machine on {} answers"),
 }
 
 _Value = TypeVar("_Value")
@@ -139,8 +139,7 @@ class NodeTests:
 
     def _ask(self, interface: str) -> Outcome:
         probe = self._interfaces.setdefault(interface, InterfaceProbe(interface))
-        result, cause = _REACHES[probe.ask(self._members, self._addresses)]
-        return Outcome(result, cause.format(interface))
+        return judge_check(probe.ask(self._members, self._addresses), interface)
 
     # --- disks -------------------------------------------------------------------------------------------------------
 
@@ -188,6 +187,13 @@ class NodeTests:
                 cause = f"{point} is mounted read-only"
                 return Outcome(Result.FAILED, cause) if point in self._written else Outcome(Result.PASSED)
         return Outcome(Result.FAILED, f"the disk of {point} has become read-only")
+
+
+def judge_check(check: Check, interface: str) -> Outcome:
+    result, cause = _REACHES[check.reach]
+    if result is Result.UNSURE and check.neighbours:
+        cause = "no gateway on {} answers"
+    return Outcome(result, cause.format(interface), check.neighbours)
 
 
 def _members(resolved: Any) -> Iterable[str]:
