@@ -209,6 +209,7 @@ ROUTED_ADDRESS: Final = Row(
 )
 ADDRESSES: Final = Row("Addresses", "vigil", (Claim(Kind.ADDRESS, ("addresses",), is_list=True),), holds_data=False)
 NOTIFY: Final = Row("Notify", "vigil", references=(Reference("checks", "it ignores that check"),), holds_data=False)
+ROUTE: Final = Row("Route")
 _OWN: Final = (
     *(POSTGRESQL, MARIADB, FOLDERS, METER, SERVICE_CHECK, MACHINE, CONTAINER, DIRECTOR, ROUTING, ROUTED_ADDRESS),
     ADDRESSES,
@@ -320,7 +321,8 @@ _OTHERS: Final = (
         for name in ("dovecot", "haproxy", "slapd", "Squid", "squid")
     ),
     # These claim nothing that Vigil compares, and set no attributes.
-    *map(Row, ("CTDB", "ClusterMon", "Delay", "IPsrcaddr", "MailTo", "Route", "SendArp", "anything")),
+    *map(Row, ("CTDB", "ClusterMon", "Delay", "IPsrcaddr", "MailTo", "SendArp", "anything")),
+    ROUTE,
     *map(Row, ("iSCSITarget", "iscsi", "lxc", "nfsnotify", "portblock", "rkt", "symlink", "tomcat")),
 )
 

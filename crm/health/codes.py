@@ -292,6 +292,7 @@ _BY_CONDITION: Final[Mapping[tuple[str, str], Row]] = {
     (Code.NEXT_FAULT_RISK, "unsaved"): _risk(Impact.DATA, Heading.DISKS, after=After.DISK),
     (Code.NEXT_FAULT_RISK, "tie-breaker"): _risk(Impact.FAILOVER, Heading.FAILOVER, after=After.ABSENCE),
     (Code.NODE_UNFIT, "network"): _unfit(Heading.NETWORK),
+    (Code.NODE_UNFIT, "route"): _unfit(Heading.NETWORK),
     (Code.NODE_UNFIT, "disk"): _unfit(Heading.DISKS),
     (Code.FILES_NOT_COPIED, "not-copied"): _data(Evidence.CHECK, After.DISK),
     (Code.DAEMON_DOWN, "no-supervisor"): replace(ROWS[Code.DAEMON_DOWN], evidence=Evidence.CHECK, check="node"),

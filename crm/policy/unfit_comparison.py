@@ -1,8 +1,8 @@
 """Compares the nodes by the faults that concern one service (spec: Unfit nodes).
 
-Theory of operation. A certain fault weighs more than a silence that only one node hears, and that weighs more than a
-silence that all may hear. The *burden* of a node is the list of its weights, heaviest first. A fault that two nodes
-have adds the same to both. A service leaves only for a smaller burden, so unchanged faults never send it back.
+Theory of operation. Each fault has a `Weight`. The *burden* of a node is the list of its weights, heaviest first. A
+fault that two nodes have adds the same to both. A service leaves only for a smaller burden, so unchanged faults never
+send it back.
 """
 
 from __future__ import annotations
@@ -17,8 +17,12 @@ from crm.policy.unfit_services import Service
 
 class Weight(IntEnum):
     DOUBT = 1
-    OWN_SILENCE = 2
-    CERTAIN = 3
+    """A silence that all nodes may hear."""
+    FAR_CLIENTS = 2
+    """Only this node lacks its gateway or a route. It may still serve local clients."""
+    ALL_CLIENTS = 3
+    """Only this node hears nobody on its network."""
+    CERTAIN = 4
 
 
 Burden = tuple[Weight, ...]
@@ -27,7 +31,9 @@ Burden = tuple[Weight, ...]
 def weigh(fault: Fault) -> Weight:
     if not fault.inferred:
         return Weight.CERTAIN
-    return Weight.OWN_SILENCE if fault.own else Weight.DOUBT
+    if not fault.own:
+        return Weight.DOUBT
+    return Weight.ALL_CLIENTS if fault.isolated else Weight.FAR_CLIENTS
 
 
 def sum_up(service: Service, node: Node) -> Burden:
@@ -38,15 +44,15 @@ def sum_up(service: Service, node: Node) -> Burden:
 def is_better(service: Service, spare: Node, home: Node, reasons: Collection[Fault]) -> bool:
     """Return whether a spare has proven that it lacks one of `reasons`, and has no fault that speaks against it.
 
-    Each fault of the spare must be one that `home` has too, or be outweighed. A certain fault from which the service
-    suffers outweighs a silence.
+    Each fault of the spare must be one that `home` has too, or be lighter than one that costs all clients.
     """
     escaped = [each for each in reasons if spare.name in each.fit]
     if not escaped or sum_up(service, spare) >= sum_up(service, home):
         return False
-    is_dead = any(not each.inferred and service.suffers_from(each, home) for each in escaped)
+    felt = (weigh(each) for each in escaped if service.suffers_from(each, home))
+    fatal = max((each for each in felt if each >= Weight.ALL_CLIENTS), default=0)
     return all(
-        is_dead if each.inferred and each.own else (is_dead and each.inferred) or _has_too(service, home, each)
+        weigh(each) < fatal or (not (each.inferred and each.own) and _has_too(service, home, each))
         for each in service.present_faults(spare)
     )
 

@@ -50,8 +50,8 @@ class Route:
     gateway: IPv4Address | IPv6Address | None
 
 
-def read_routes(text: str) -> list[Route]:
-    """Return the routes from the text of `/proc/net/route`. Of those through one gateway, only the first is returned.
+def read_routes(text: str, *, every: bool = False) -> list[Route]:
+    """Return the routes from the text of `/proc/net/route`. Of those through one gateway, the first or `every` one.
 
     The kernel lists the default route first. Its hexadecimal addresses have this machine's byte order.
     """
@@ -60,7 +60,7 @@ def read_routes(text: str) -> list[Route]:
         fields = line.split(None, 8)
         if len(fields) < 8 or not (flags := int(fields[3], 16)) & _ROUTE_UP:
             continue
-        way = (fields[0], fields[2]) if flags & _ROUTE_GATEWAY else (fields[0], fields[1], fields[7])
+        way = (fields[0], fields[2]) if flags & _ROUTE_GATEWAY and not every else (*fields[:3], fields[7])
         if way not in routes:
             network = IPv4Network((int(_address(fields[1])), int(fields[7], 16).bit_count()), strict=False)
             routes[way] = Route(fields[0], network, _address(fields[2]) if flags & _ROUTE_GATEWAY else None)
@@ -71,11 +71,11 @@ def _address(text: str) -> IPv4Address:
     return IPv4Address(int(text, 16).to_bytes(4, sys.byteorder))
 
 
-def read_routes_v6(text: str) -> list[Route]:
+def read_routes_v6(text: str, *, every: bool = False) -> list[Route]:
     """Return the routes from the text of `/proc/net/ipv6_route`. It has hexadecimal addresses in the usual byte order.
 
     The routes to this machine itself, which are on `lo`, are left out. Of those through one gateway, only the first
-    and the default route are returned.
+    and the default route are returned, unless `every` one is wanted.
     """
     routes: dict[tuple[object, ...], Route] = {}
     for line in text.splitlines():
@@ -85,7 +85,8 @@ def read_routes_v6(text: str) -> list[Route]:
         flags = int(fields[8], 16)
         if not flags & _ROUTE_UP or flags & _ROUTE_REJECT:
             continue
-        way = (fields[9], fields[4], fields[1] == "00") if flags & _ROUTE_GATEWAY else (fields[9], *fields[:2])
+        is_alike = flags & _ROUTE_GATEWAY and not every
+        way = (fields[9], fields[4], fields[1] == "00") if is_alike else (fields[9], fields[4], *fields[:2])
         if way not in routes:
             network = IPv6Network((int(fields[0], 16), int(fields[1], 16)), strict=False)
             routes[way] = Route(fields[9], network, IPv6Address(int(fields[4], 16)) if flags & _ROUTE_GATEWAY else None)

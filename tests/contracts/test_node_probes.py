@@ -29,6 +29,14 @@ async def main(point):
             print(result.name, bool((await machine.locate(Kind.DISK, [wanted], ()))[wanted]))
 asyncio.run(main(sys.argv[1]))
 """
+ROUTES = """
+import subprocess, sys
+from crm.daemon.observers import routing
+before = routing.read(["d0"], ["192.0.2.2"])["d0"]
+subprocess.run(sys.argv[1], shell=True, check=True)
+later = routing.read(["d0"], ["192.0.2.2"])["d0"]
+print(*sorted(map(str, before.own - later.own)), later.resets != before.resets or not later.is_up)
+"""
 INTERFACE = """
 import socket, subprocess, sys, time
 from messaging.links import arp, interface_probe
@@ -86,3 +94,22 @@ def test_neighbours_that_are_off_get_no_storm_of_broadcasts(network: Namespace, 
         network.run(f"ip neighbour add 192.0.2.{number} lladdr 02:00:00:00:00:{number} dev d0 nud stale")
     found = python(network, INTERFACE, "true", f"{far} ip address flush dev far")
     assert found[0].startswith("LINKED True") and found[1] == "NOBODY False 5"
+
+
+@pytest.mark.parametrize(
+    ("change", "found"),
+    [
+        ("ip route del 10.0.0.0/8", "10.0.0.0/8 False"),
+        (
+            "ip link set d0 down; ip link set d0 up; until ip link show d0 | grep -q 'state UP'; do :; done",
+            "0.0.0.0/0 10.0.0.0/8 True",
+        ),
+        ("ip address flush dev d0", "0.0.0.0/0 10.0.0.0/8 True"),
+    ],
+)
+@pytest.mark.usefixtures("far")
+def test_the_kernel_drops_routes_with_their_interface_and_shows_that(
+    network: Namespace, change: str, found: str
+) -> None:
+    network.run("ip route add 10.0.0.0/8 via 192.0.2.254; ip route add 198.51.100.0/24 via 192.0.2.2")
+    assert python(network, ROUTES, change) == [found]

@@ -45,6 +45,8 @@ FAULTS = {
     "switch": {"fit": ()},
     "gateway": {"fit": (), "inferred": True},
     "silence": {"inferred": True},
+    "cut": {"inferred": True, "isolated": True},
+    "route": {"kind": Kind.ROUTE, "inferred": True},
     "earlier silence": {"fit": (), "inferred": True, "own": True},
     "disk": {"kind": Kind.DISK},
     "storage": {"kind": Kind.DISK, "fit": ()},
@@ -75,7 +77,8 @@ class Site(AbortingCluster):
         return " ".join(moves.active_on(self.state.by_id[name or self.service], promoted=False))
 
     def fault(self, node, kind=Kind.NETWORK, phase=Phase.FAILS, fit=None, **more):
-        own = [each for each in requirements.of(self.cib, node, "/var/lib/vigil").stated if each.kind is kind]
+        needed = Kind.NETWORK if kind is Kind.ROUTE else kind
+        own = [each for each in requirements.of(self.cib, node, "/var/lib/vigil").stated if each.kind is needed]
         users, holders = (tuple({each.resource for each in own if each.holds or not only}) for only in (False, True))
         others = tuple(set(self.members()) - {node}) if fit is None else fit
         item, more = "eth0" if kind is Kind.NETWORK else "/", {"own": bool(others), **more}
@@ -165,6 +168,10 @@ def test_a_database_stays_behind_a_pulled_cable_if_its_spare_cannot_serve_all_da
         (["cable"], ["gateway"], True),
         (["silence"], ["gateway"], True),
         (["disk"], ["silence"], True),
+        (["route"], [], True),
+        (["cut"], ["route"], True),
+        (["route"], ["gateway"], False),
+        (["silence"], ["route"], False),
         (["disk"], ["cable"], False),
         (["disk", "gateway"], ["cable"], False),
         (["silence"], ["disk"], False),

@@ -21,6 +21,7 @@ FENCE_AFTER_S: Final = 40
 
 class Kind(StrEnum):
     NETWORK = "network"
+    ROUTE = "route"
     DISK = "disk"
     PROCESS = "process"
 
@@ -36,7 +37,7 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One thing that a node lacks. `item`: the interface or the mount point."""
+    """One thing that a node lacks. `item`: the interface, the route's network, or the mount point."""
 
     kind: Kind
     item: str
@@ -54,6 +55,8 @@ class Fault:
     """Only the silence of other machines shows it. Any other fault is certain."""
     own: bool = False
     """Another member has been fit during this fault, even if none is now. So the nodes do not have it in common."""
+    isolated: bool = False
+    """The neighbours and the other members are silent, too. So not even local clients may be served."""
 
     @property
     def is_active(self) -> bool:
@@ -85,4 +88,5 @@ def _fault(value: Mapping[str, Any]) -> Fault:
     users, holders, fit = (tuple(map(str, value[name])) for name in ("users", "holders", "fit"))
     kind, phase = Kind(value["kind"]), Phase(value["phase"])
     inferred, own = bool(value.get("inferred")), bool(value.get("own", fit))  # 0.5.0 does not write `own`.
-    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, inferred, own)
+    isolated = bool(value.get("isolated"))
+    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, inferred, own, isolated)

@@ -18,12 +18,13 @@ from lxml import etree
 from agents.common.ipc.errors import ApiError
 from crm.cib import xml
 from crm.cib.records import node_faults
-from crm.cib.records.node_faults import ATTRIBUTE, Kind
+from crm.cib.records.node_faults import ATTRIBUTE, Fault, Kind
 from crm.core.controller.messages import Changes
 from crm.daemon.base.clock import now_ms
 from crm.daemon.base.tasks import Broken, Tasks
 from crm.health.node_health import requirements
 from crm.health.node_health.requirements import Requirement, Requirements
+from crm.health.node_health.routes import RouteMemory
 from crm.health.node_health.tracker import Outcome, Proof, Result, Target, Tracker, Users
 
 if TYPE_CHECKING:
@@ -31,8 +32,8 @@ if TYPE_CHECKING:
     from crm.daemon.observers.node_tests import NodeTests
 
 PULSE_S: Final = 1.0
-LOCATE_MS: Final = 30_000
-"""Time after which interfaces and mount points are looked up again. While a probe fails, that happens in each pulse."""
+LOCATE_MS: Final = {**dict.fromkeys(Kind, 30_000), Kind.ROUTE: 4000}
+"""Time after which the targets are looked up again. While a probe fails, that happens in each pulse."""
 ANSWER_S: Final = 5.0
 _PROOFS: Final = "fitness.proofs"
 
@@ -47,6 +48,8 @@ class NodeHealth:
     ) -> None:
         self._node, self._probes, self._folders_of = node, probes, folders_of
         self._tracker = Tracker()
+        self._routes = RouteMemory()
+        self._faults: list[Fault] = []
         self._tasks = Tasks(on_error or _log_error)
         self._lanes: dict[object, asyncio.Task[None]] = {}
         self._required = Requirements()
@@ -101,30 +104,49 @@ class NodeHealth:
             self._version, self._locate_ms = version, dict.fromkeys(Kind, 0)
 
     async def _locate(self, kind: Kind) -> None:
-        """Find the targets of one kind. A fault may hide a place, so the last known one stays."""
-        required, before = self._required, self._places[kind]
-        self._locate_ms[kind] = now_ms() + LOCATE_MS
-        wanted = [each for each in required.stated if each.kind is kind]
-        for primitive, top in required.inspected if kind is Kind.DISK else ():
-            wanted += (Requirement(kind, top, path, writes=False) for path in self._folders_of(primitive))
+        """Find the targets of one kind."""
+        before = self._places[kind]
+        self._locate_ms[kind] = now_ms() + LOCATE_MS[kind]
         try:
-            found = await self._probes.locate(kind, wanted, required.mounted)
+            self._places[kind] = await (self._find_routes() if kind is Kind.ROUTE else self._find_places(kind))
         except (OSError, ValueError, RuntimeError) as error:
             _log.warning("the probes cannot find the %s of the services: %s", kind, error)
-            return
-        places = ((each, found.get(each, before.get(each))) for each in wanted)
-        self._places[kind] = {each: item for each, item in places if item is not None}
         if self._places[kind] != before:
             targets = _targets(each for known in self._places.values() for each in known.items())
             self._tracker.use(targets, now_ms())
             self._probes.keep(targets)
+
+    async def _find_places(self, kind: Kind) -> dict[Requirement, str]:
+        """Return the item of each requirement. A fault may hide a place, so the last known one stays."""
+        required, before = self._required, self._places[kind]
+        wanted = [each for each in required.stated if each.kind is kind]
+        for primitive, top in required.inspected if kind is Kind.DISK else ():
+            wanted += (Requirement(kind, top, path, writes=False) for path in self._folders_of(primitive))
+        found = await self._probes.locate(kind, wanted, required.mounted)
+        places = ((each, found.get(each, before.get(each))) for each in wanted)
+        return {each: item for each, item in places if item is not None}
+
+    async def _find_routes(self) -> dict[Requirement, str]:
+        """Return the routes that the addresses need: those of their interface, and of their version of IP."""
+        addresses = self._places[Kind.NETWORK]
+        found = await self._probes.read_routes(set(addresses.values()))
+        proven = {each.item for each in self._faults if each.kind is Kind.ROUTE and each.is_active}
+        self._routes.update(found, proven, now_ms())
+        networks = {name: self._routes.list_networks(name) for name in found}
+        users = {(each.resource, name, 6 if ":" in each.place else 4) for each, name in addresses.items()}
+        return {
+            Requirement(Kind.ROUTE, resource, str(network)): str(network)
+            for resource, name, version in sorted(users)
+            for network in networks.get(name, ())
+            if network.version == version and network not in self._required.routed
+        }
 
     # --- probes and proofs -------------------------------------------------------------------------------------------
 
     async def _probe(self, target: Target) -> None:
         outcome = Outcome(Result.UNKNOWN)
         try:
-            outcome = await self._probes.probe(target)
+            outcome = self._routes.judge(target.item) if target.kind is Kind.ROUTE else await self._probes.probe(target)
         finally:
             self._tracker.on_outcome(target, outcome, now_ms())
         self._announce()
@@ -157,7 +179,8 @@ class NodeHealth:
 
     def _announce(self) -> None:
         controller = self._node.controller
-        value = node_faults.text_of(self._tracker.faults(self._required.leaving, now_ms()))
+        self._faults = self._tracker.faults(self._required.leaving, now_ms())
+        value = node_faults.text_of(self._faults)
         if controller.synced and controller.own_attributes().get(ATTRIBUTE) != value:
             self._begin(ATTRIBUTE, partial(self._publish, value))
 

@@ -28,7 +28,9 @@ from agents.common.linux.mount_table import Mount
 from agents.storage.drbd import local_disk
 from crm.cib.records.node_faults import Kind
 from crm.daemon.base.own_thread import in_own_thread
+from crm.daemon.observers import routing
 from crm.health.node_health.requirements import Requirement
+from crm.health.node_health.routes import Routing
 from crm.health.node_health.tracker import Outcome, Result, Target
 from messaging.links.interface_probe import Check, InterfaceProbe, Reach, interface_for
 from messaging.links.witness_probe import kernel_tables
@@ -104,6 +106,11 @@ class NodeTests:
             return dict.fromkeys(requirements, "")
         work = self._networks if kind is Kind.NETWORK else partial(self._disks, mounted)
         return await self._lane(kind).call(partial(work, requirements))
+
+    async def read_routes(self, interfaces: Collection[str]) -> dict[str, Routing]:
+        """Return the present routes of some interfaces."""
+        work = partial(routing.read, interfaces, self._members | self._addresses)
+        return await self._lane(Kind.ROUTE).call(work) if interfaces else {}
 
     async def probe(self, target: Target) -> Outcome:
         """Return the outcome of one attempt. That may take for ever."""

@@ -7,10 +7,11 @@ But a volume of `crm protect --data` lies on a disk of each node, and that disk 
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from ipaddress import IPv4Network, IPv6Network
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from agents.common import known_agents
 from agents.common.formats import address_list
@@ -24,9 +25,11 @@ from crm.policy.related import related
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+_DEFAULTS: Final = {"default": ("0.0.0.0/0", "::/0")}
+
 
 class Requirement(NamedTuple):
-    """What one top-level resource needs. `place`: an address or a path. `nic`: the interface, if a person has named it.
+    """What one top-level resource needs. `place`: an address, a network or a path. `nic`: the interface, if a person has named it.
 
     `holds`: the resource has its data or its address there. `volume`: it needs the disk below that volume.
     `writes`: it cannot work if that disk is read-only.
@@ -47,6 +50,7 @@ class Requirements:
 
     `leaving`: the top-level resources that leave an unfit node. `mounted`: the mount points of the cluster's resources.
     `programs`: the top-level resources that cannot work without the disk of the operating system.
+    `routed`: the networks whose routes are resources, so that they come and go.
     """
 
     stated: tuple[Requirement, ...] = ()
@@ -54,6 +58,7 @@ class Requirements:
     leaving: frozenset[str] = frozenset()
     mounted: frozenset[str] = frozenset()
     programs: frozenset[str] = frozenset()
+    routed: frozenset[IPv4Network | IPv6Network] = frozenset()
 
 
 class _Primitive(NamedTuple):
@@ -97,7 +102,7 @@ def of(document: _Element, node: str, system_folder: str) -> Requirements:
     found += (Requirement(Kind.DISK, each, system_folder, holds=False) for each in sorted(programs & leaving))
     mounted = frozenset(path for each in primitives for path in each.claimed(Claim.MOUNT_POINT))
     inspected = tuple((each.id, each.top) for each in settled)
-    return Requirements(tuple(dict.fromkeys(found)), inspected, leaving, mounted, programs)
+    return Requirements(tuple(dict.fromkeys(found)), inspected, leaving, mounted, programs, _routed(primitives))
 
 
 def _primitives(document: _Element, node: str) -> Iterator[_Primitive]:
@@ -111,6 +116,14 @@ def _primitives(document: _Element, node: str) -> Iterator[_Primitive]:
                 yield _Primitive(
                     each.get("id", ""), top.get("id", ""), row, given, standard, agent.get("type", ""), leaves
                 )
+
+
+def _routed(primitives: Iterable[_Primitive]) -> frozenset[IPv4Network | IPv6Network]:
+    found: set[IPv4Network | IPv6Network] = set()
+    for text in (each.parameters.get("destination", "") for each in primitives if each.row is known_agents.ROUTE):
+        with suppress(ValueError):  # The agent reports a wrong destination.
+            found.update(ipaddress.ip_network(each, strict=False) for each in _DEFAULTS.get(text, (text,)))
+    return frozenset(found)
 
 
 def _networks(primitive: _Primitive) -> Iterator[Requirement]:

@@ -22,11 +22,11 @@ from typing import Any, Final, NamedTuple
 
 from crm.cib.records.node_faults import FENCE_AFTER_S, Fault, Kind, Phase
 
-PERIOD_MS: Final = {Kind.NETWORK: 2000, Kind.DISK: 10_000, Kind.PROCESS: 10_000}
+PERIOD_MS: Final = {Kind.NETWORK: 2000, Kind.ROUTE: 2000, Kind.DISK: 10_000, Kind.PROCESS: 10_000}
 EAGER_MS: Final = 1000
 """The period after a failure, and while another member asks for proofs."""
-PATIENCE_MS: Final = {Kind.NETWORK: 3000, Kind.DISK: 5000, Kind.PROCESS: 5000}
-"""A probe must fail for so long before that is a fault."""
+PATIENCE_MS: Final = {Kind.NETWORK: 3000, Kind.ROUTE: 10_000, Kind.DISK: 5000, Kind.PROCESS: 5000}
+"""A probe must fail for so long before that is a fault. A person changes the routes of one node after the other."""
 FENCE_AFTER_MS: Final = FENCE_AFTER_S * 1000
 LEAST_FAILURES: Final = 3
 HUNG_MS: Final = 15_000
@@ -87,7 +87,7 @@ class Outcome(NamedTuple):
 
 
 class Target(NamedTuple):
-    """What one probe tries: an interface, the disk of a mount point, or the start of a process."""
+    """What one probe tries: an interface, a route, the disk of a mount point, or the start of a process."""
 
     kind: Kind
     item: str = ""
@@ -257,14 +257,15 @@ class Tracker:
     def _counterparts(self, kind: Kind, users: Users) -> dict[Target, _Probe]:
         """Return the probes of the same places, so that a fault of another disk or network withholds no proof.
 
-        If this member has other places, or the other one names none, all probes of those resources count.
+        If this member has other places, or the other one names none, all probes of those resources count. But no
+        route stands in for another one.
         """
         wanted, places = set(users.all), set(users.places)
         own = {each: one for each, one in self._probes.items() if each.kind is kind and wanted & {*one.users.all}}
         if not wanted <= {name for probe in own.values() for name in probe.users.all}:
             return {}
         same = {each: one for each, one in own.items() if places & {*one.users.places}}
-        return same or own
+        return same if same or kind is Kind.ROUTE else own
 
     def on_proof(self, target: Target, member: str, proof: Proof | None, asked_ms: int, now_ms: int) -> None:
         """Take a member's answer. It was made between the two times, and each age is read in the cautious way."""
@@ -305,7 +306,7 @@ class Tracker:
         """Return False for the network, whose question has its own time limit. If that is late, the machine is busy."""
         since_ms = probe.waits_since_ms
         is_late = since_ms is not None and now_ms - since_ms >= HUNG_MS
-        return target.kind is not Kind.NETWORK and (is_late or probe.is_stuck)
+        return target.kind in (Kind.DISK, Kind.PROCESS) and (is_late or probe.is_stuck)
 
 
 def _failure(target: Target, probe: _Probe, now_ms: int) -> Fault | None:
@@ -324,7 +325,8 @@ def _failure(target: Target, probe: _Probe, now_ms: int) -> Fault | None:
         return None
     # A gateway that goes off does not repair this member's cable. Only an answer of a neighbour shows that.
     is_own = bool(fit) or (probe.record.is_own and not probe.outcome.neighbours)
-    return Fault(kind, item, Phase.FAILS, told.cause, users.all, users.holders, fit, is_inferred, is_own)
+    is_isolated = is_inferred and Grade.NEIGHBOURS in lasting
+    return Fault(kind, item, Phase.FAILS, told.cause, users.all, users.holders, fit, is_inferred, is_own, is_isolated)
 
 
 def _fit(probe: _Probe, missed: Mapping[Grade, int], last_ms: int, patience_ms: int, now_ms: int) -> tuple[str, ...]:

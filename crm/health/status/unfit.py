@@ -21,6 +21,7 @@ from crm.policy.unfit_services import Service
 MAX_NAMED: Final = 4
 _REPAIRS: Final = {
     Kind.NETWORK: ("check the cable, the switch and the gateway", "ip link show {}"),
+    Kind.ROUTE: ("restore the route. If it has gone on purpose, delete it on the other nodes too", "ip route show"),
     Kind.DISK: ("the kernel says what is wrong with the disk", "dmesg"),
     Kind.PROCESS: ("look for a lack of memory, or for too many processes", "systemctl status vigild"),
 }

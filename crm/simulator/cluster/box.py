@@ -23,7 +23,7 @@ from agents.types import Operation
 from crm.cib.replication.store import CibStore
 from crm.simulator.cluster.loop import Process
 from crm.simulator.cluster.parts import Missing
-from crm.simulator.cluster.probes import Hardware
+from crm.simulator.cluster.probes import Hardware, Setup
 
 if TYPE_CHECKING:
     from crm.daemon.node.assembly import Node
@@ -83,6 +83,7 @@ class Box:
     read_only_disk: bool = False
     missing: Missing = field(default_factory=Missing)
     hardware: Hardware = field(default_factory=Hardware)
+    setup: Setup = field(default_factory=Setup)
     stops: Counter[str] = field(default_factory=Counter)
     """How often an agent has stopped each resource here."""
     storage: bool = True

@@ -33,7 +33,7 @@ from crm.simulator.cluster.link import Link
 from crm.simulator.cluster.loop import CURRENT, Process
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.partial_decisions import ComparedChanges
-from crm.simulator.cluster.probes import SimulatedProbes
+from crm.simulator.cluster.probes import PROGRAMS, SimulatedProbes
 from messaging.client import AttachRefused, MessagingClient
 
 if TYPE_CHECKING:
@@ -205,7 +205,7 @@ async def live(world: ClusterWorld, box: Box, life: int) -> None:
     node.deciding.inputs.offer = lambda *_: None  # type: ignore[method-assign]
     node.fencing.questions.is_scheduled = ASKS_POWER
     _account(world, box, node, life)
-    fitness = NodeHealth(node, SimulatedProbes(box.hardware), lambda _: (), node.broken)
+    fitness = NodeHealth(node, SimulatedProbes(box.hardware, box.setup), lambda _: (PROGRAMS,), node.broken)
     if world.cluster_swarm.half_dead:  # Its timers would only slow down the other scopes.
         fitness.start()
     await node.run()

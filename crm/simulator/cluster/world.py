@@ -32,6 +32,7 @@ from crm.simulator.cluster.link import Link
 from crm.simulator.cluster.loop import Process, VirtualLoop
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.power import Power
+from crm.simulator.cluster.probes import Setup
 from crm.simulator.cluster.remotes import RemoteBox, Remotes
 from crm.simulator.cluster.swarm import ClusterSwarm
 from crm.simulator.cluster.watch import Watch
@@ -160,6 +161,7 @@ class ClusterWorld(World):
             return
         self.note(f"{box.name} power on")
         self.set_disk_read_only(box, False)  # the boot checks the file system
+        box.setup = Setup()
         box.power_on()
         self.clock.after(self.dice.of("boot").randint(1, SUPERVISOR_MS), partial(self._start_messaging, box, box.boots))
         self.clock.after(self.dice.of("boot").randint(1, SUPERVISOR_MS), partial(self._start_crm, box, box.boots))

@@ -37,6 +37,13 @@ def test_each_address_on_a_local_network_is_a_requirement():
     assert required(text, Kind.NETWORK) == wanted
 
 
+def test_a_route_that_is_a_resource_may_come_and_go():
+    site = Configuration(etree.fromstring(EMPTY))
+    words = {"a": "default", "b": "192.0.2.9/24", "c": "nonsense"}
+    site.apply(parse("\n".join(f"primitive {n} Route params destination={d}" for n, d in words.items())), Mode.UPDATE)
+    assert set(map(str, requirements.of(site.root, "n1", "/").routed)) == {"0.0.0.0/0", "::/0", "192.0.2.0/24"}
+
+
 def test_the_system_disk_is_required_only_by_programs_that_would_leave():
     text = """primitive web systemd:nginx meta leave-unfit-node=true
         primitive old systemd:cups

@@ -135,6 +135,15 @@ def test_a_member_gives_no_proof_for_a_resource_that_it_does_not_probe():
     assert pair.there.proof(Kind.DISK, Users(("shop",)), pair.now) is None
 
 
+def test_no_route_is_a_proof_for_another_one():
+    spare, route = Tracker(), Target(Kind.ROUTE, "10.0.0.0/8")
+    spare.use({route: Users(("shop",), (), (route.item,))}, 0)
+    spare.take(0)
+    spare.on_outcome(route, Outcome(Result.PASSED), 0)
+    assert spare.proof(Kind.ROUTE, Users(("shop",), (), (route.item,)), 1)
+    assert spare.proof(Kind.ROUTE, Users(("shop",), (), ("0.0.0.0/0",)), 1) is None
+
+
 def test_a_fault_of_another_disk_withholds_no_proof_from_a_member_that_names_its_places():
     spare, shared = Tracker(), Target(Kind.DISK, "/mnt")
     spare.use({DISK: Users(("shop",), (), ("/srv",)), shared: Users(("shop",), (), ("/mnt/a",))}, 0)

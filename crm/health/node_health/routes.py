@@ -1,0 +1,99 @@
+"""Remembers the routes through gateways on the services' interfaces, and tells which of them are lost.
+
+Theory of operation. A route is *lost* if nothing leads to its network any more. It is also lost if it has vanished
+together with its interface's link or address, because the kernel does not restore it, and a default route on another
+interface rarely reaches the same clients. Any other change is a person's choice, and the route is forgotten.
+
+A lost route is only a suspicion. It is a fault while another member has that route (`tracker`). Otherwise it is
+forgotten after a while.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network
+from typing import Final, NamedTuple
+
+from crm.health.node_health.tracker import Outcome, Result
+
+Network = IPv4Network | IPv6Network
+
+MAX_WATCHED: Final = 16
+"""An interface with more routes than this gets them from a routing daemon. Only its default routes are watched."""
+TOGETHER_MS: Final = 10_000
+"""A route that vanishes within this time after a reset of its interface has vanished with it."""
+FORGET_MS: Final = 600_000
+
+
+class Routing(NamedTuple):
+    """The kernel's routes, as one interface sees them.
+
+    `own`: the networks behind its gateways. `elsewhere`: the networks of all other interfaces. `resets`: a number that
+    changes when its link goes down or up. `is_up`: it has a carrier and an address.
+    """
+
+    own: frozenset[Network]
+    elsewhere: frozenset[Network] = frozenset()
+    resets: int = 0
+    is_up: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class _Loss:
+    suspected_ms: int
+    """The time of the loss, or the last time at which another member had the route."""
+    with_interface: bool
+
+
+class _Interface:
+    def __init__(self, routing: Routing) -> None:
+        self.routing = routing
+        self.present: frozenset[Network] = frozenset()
+        self.lost: dict[Network, _Loss] = {}
+        self._reset_until_ms = 0
+
+    def update(self, routing: Routing, proven: Collection[str], now_ms: int) -> None:
+        if routing.resets != self.routing.resets or not routing.is_up:
+            self._reset_until_ms = now_ms + TOGETHER_MS
+        losses = self.lost | dict.fromkeys(self.present - routing.own, _Loss(now_ms, now_ms < self._reset_until_ms))
+        self.routing, self.present, self.lost = routing, _watched(routing.own), {}
+        for network, loss in losses.items():
+            since_ms = now_ms if str(network) in proven else loss.suspected_ms
+            others = routing.elsewhere & {network} if loss.with_interface else routing.elsewhere
+            if now_ms < since_ms + FORGET_MS and not _is_covered(network, (*routing.own, *others)):
+                self.lost[network] = _Loss(since_ms, loss.with_interface)
+
+
+class RouteMemory:
+    def __init__(self) -> None:
+        self._interfaces: dict[str, _Interface] = {}
+
+    def update(self, found: Mapping[str, Routing], proven: Collection[str], now_ms: int) -> None:
+        """Take the present routes of the services' interfaces. `proven`: the lost networks that another member has."""
+        self._interfaces = {name: self._interfaces.get(name) or _Interface(each) for name, each in found.items()}
+        for name, interface in self._interfaces.items():
+            interface.update(found[name], proven, now_ms)
+
+    def list_networks(self, interface: str) -> list[Network]:
+        """Return the networks whose routes an interface has, or has lost."""
+        known = self._interfaces.get(interface)
+        return sorted({*known.present, *known.lost}, key=str) if known else []
+
+    def judge(self, network: str) -> Outcome:
+        """Return the outcome of the probe of one route. An interface that is down has a fault of its own."""
+        for name, interface in self._interfaces.items():
+            if lost := next((each for each in interface.lost if str(each) == network), None):
+                route = f"route to {network}" if lost.prefixlen else f"default route of IPv{lost.version}"
+                cause = f"{name} has lost its {route}"
+                return Outcome(Result.UNSURE, cause) if interface.routing.is_up else Outcome(Result.UNKNOWN)
+        present = (str(each) for interface in self._interfaces.values() for each in interface.present)
+        return Outcome(Result.PASSED if network in present else Result.UNKNOWN)
+
+
+def _watched(networks: frozenset[Network]) -> frozenset[Network]:
+    return networks if len(networks) <= MAX_WATCHED else frozenset(each for each in networks if not each.prefixlen)
+
+
+def _is_covered(network: Network, routes: Iterable[Network]) -> bool:
+    return any(each.prefixlen <= network.prefixlen and network.network_address in each for each in routes)
