@@ -6,6 +6,10 @@ It asks them from time to time, to know whether any of them answers. If a node m
 The sockets exist only while it asks. At other times this process receives none of the segment's traffic. Each question
 is a broadcast, so it asks one witness at a time, and only one in each round of a lasting silence.
 
+A firewall on this node lets ARP through, even if it drops all that clients send. So the witness that has answered also
+gets a ping. If it used to answer that and no longer does, this node is *deaf*. But the witness may have begun to drop
+pings. So a deaf node counts as cut off only until the other half has had the time to fence it.
+
 If there are no witnesses, it checks whether the links to the clients are up. Uncertain results are valid for `HOLD_S`:
 no carrier without any witness, or no answer from machines that are not gateways.
 
@@ -19,12 +23,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import os
+import socket
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
 
 from messaging.config import MessagingConfig
 from messaging.links import arp, witnesses
+from messaging.links.echo import Echo
 from messaging.links.witnesses import Outlook, Tables, Witness
 from messaging.quorum.network_state import Finding, look_ms
 
@@ -35,6 +42,14 @@ HOLD_S = 10.0
 assume that there is no other half.
 """
 
+DEAF_DEADTIMES = 2
+"""A node may turn deaf a deadtime before the split, and the other half needs another one for its tie-breaker. So
+deafness is valid for so many deadtimes longer than `HOLD_S`.
+"""
+
+PING_SHARE = 0.75
+"""Time for the answer to a ping, as a share of that for the witnesses. Both together stay below the limit of a look."""
+
 FORGET_S = 600.0
 """Seconds without any answer after which the witnesses are chosen again, because the network may have changed."""
 
@@ -44,6 +59,7 @@ MAX_TABLE_BYTES = 1 << 18
 The heartbeats wait meanwhile, and a router with BGP has a million routes.
 """
 
+_ECHO_NUMBER = -1  # `messaging.links.mtu` counts upwards from 0.
 log = logging.getLogger("messaging")
 
 
@@ -55,7 +71,6 @@ class WitnessProbe:
 
     def __init__(self, config: MessagingConfig, on_word: Callable[[Finding], None]) -> None:
         self._on_word = on_word
-        self._look_s = look_ms(config.timers.deadtime_ms) / 1000
         self._own: list[str] = []
         self._members: list[str] = []
         self._resources: frozenset[str] = frozenset()
@@ -63,6 +78,9 @@ class WitnessProbe:
         self._answers: frozenset[str] = frozenset()
         self._last_answer = ""
         self._dark_rounds = 0
+        self._pinged = ""
+        """The last witness that has answered a ping."""
+        self._deaf_since_s: float | None = None
         self._word = Finding.UNKNOWN
         self._bright_s = 0.0
         """Last time at which the network was not known to be down."""
@@ -73,6 +91,7 @@ class WitnessProbe:
     def relist(self, config: MessagingConfig) -> None:
         """Use other nodes, addresses or timers from now on."""
         self._look_s = look_ms(config.timers.deadtime_ms) / 1000
+        self._deaf_s = HOLD_S + DEAF_DEADTIMES * config.timers.deadtime_ms / 1000
         self._own = [end.host for end in config.node(config.node_id).endpoints]
         self._members = [end.host for node in config.nodes for end in node.endpoints]
 
@@ -111,12 +130,27 @@ class WitnessProbe:
             word = self._judge(urgent=urgent)
             if word is not Finding.BLIND:
                 self._bright_s = loop.time()
+                word = Finding.BLIND if self._answers and await self._is_deaf(urgent=urgent) else word
             elif not self._outlook.certain and loop.time() - self._bright_s > HOLD_S:
                 word = Finding.UNKNOWN
             if urgent or word is not self._word:
                 self._word, urgent = word, False
                 self._on_word(word)
             await asyncio.sleep(REST_S if word in (Finding.SEES, Finding.LINKED) else DARK_REST_S)
+
+    async def _is_deaf(self, *, urgent: bool) -> bool:
+        """Ping the witness that has just answered. Only a regular check waits for one that may never answer pings."""
+        witness = next(each for each in self._outlook.witnesses if each.address in self._answers)
+        is_known, now_s = witness.address == self._pinged, asyncio.get_running_loop().time()
+        if (is_known or not urgent) and await _answers_ping(witness, PING_SHARE * self._look_s):
+            self._pinged, self._deaf_since_s = witness.address, None
+            return False
+        if is_known and self._deaf_since_s is None:
+            self._deaf_since_s = now_s
+            log.warning("%s answers ARP, but no ping any more: does a firewall drop all input here?", witness.address)
+        if self._deaf_since_s is not None and now_s - self._deaf_since_s > self._deaf_s:
+            self._pinged, self._deaf_since_s = "", None
+        return self._deaf_since_s is not None
 
     def _judge(self, *, urgent: bool) -> Finding:
         """Return what the last check shows: answers or silence of the witnesses, else the carrier of the links."""
@@ -192,6 +226,29 @@ class WitnessProbe:
             if who in known:
                 answers.add(who)
                 heard.set()
+
+
+async def _answers_ping(witness: Witness, limit_s: float) -> bool:
+    """Return whether a ping gets through this node's firewall in both directions. False if it may send none."""
+    loop, heard = asyncio.get_running_loop(), asyncio.Event()
+
+    def read(echo: Echo) -> None:
+        if any(sender.partition("%")[0] == witness.address for _, sender in echo.replies()):
+            heard.set()
+
+    with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+        echo = Echo(socket.AF_INET6 if witness.version == 6 else socket.AF_INET, _ECHO_NUMBER)
+        stack.enter_context(echo.socket).setsockopt(
+            socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(witness.interface)
+        )
+        loop.add_reader(echo.socket, read, echo)
+        stack.callback(loop.remove_reader, echo.socket)
+        for sequence in range(witnesses.LEAST_QUESTIONS):
+            echo.request(witness.address, sequence)
+            if await _is_set_within(heard, limit_s / witnesses.LEAST_QUESTIONS):
+                break
+        read(echo)  # On a busy machine the time may end while the answer waits.
+    return heard.is_set()
 
 
 async def _is_set_within(event: asyncio.Event, limit_s: float) -> bool:

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 from conftest import WEB, LabCluster, web_service
-from test_lab_qdisk import come_back, views_of
+from test_lab_qdisk import come_back, master, views_of
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.lab import cluster
@@ -238,6 +238,57 @@ def test_in_whatever_way_a_cable_fails_its_node_is_fenced_and_the_healthy_one_se
         made.ask("power-on", node=victim)  # with a new cable
         made.wait(lambda: made.online() == set(made.lab.nodes), f"{victim} is not back", LIMIT_S)
         made.wait_idle(victim)
+
+
+def drop_packets(made: LabCluster, node: str, hook: str, rule: str) -> None:
+    """Give a node a firewall. Unlike a broken cable, it lets ARP through."""
+    rules = f"table inet wall {{ chain c {{ type filter hook {hook} priority 0; {rule} drop; }}; }}"
+    done = cluster.run(made.lab, node, ["nft", rules], text=True, capture_output=True)
+    assert done.returncode == 0, done.stderr
+
+
+def serving(make_lab: MakeLab, tie_breaker: TieBreaker) -> LabCluster:
+    made = make_lab(tie_breaker=tie_breaker, timers=UNHURRIED)
+    made.configure(web_service(made.lab, action="off"))
+    made.watch()
+    made.first_answer(0.0, limit_s=LIMIT_S)
+    made.wait_idle("n1")
+    return made
+
+
+@pytest.mark.undisturbed
+@pytest.mark.needs("nft")
+@pytest.mark.parametrize(
+    ("tie_breaker", "hook", "rule"),
+    [
+        (TieBreaker.QDISK, "input", "iifname eth0"),
+        pytest.param(TieBreaker.QDISK, "output", "oifname eth0", marks=pytest.mark.extended),
+        *(
+            pytest.param(each, "input", "iifname eth0", marks=pytest.mark.extended)
+            for each in (TieBreaker.NONE, TieBreaker.ARBITER, TieBreaker.PING)
+        ),
+    ],
+)
+def test_a_node_whose_firewall_drops_everything_wins_no_tie(
+    make_lab: MakeLab, tie_breaker: TieBreaker, hook: str, rule: str
+) -> None:
+    made = serving(make_lab, tie_breaker)
+    favourite, at = master(made) if tie_breaker is TieBreaker.QDISK else "n1", time.time()
+    drop_packets(made, favourite, hook, rule)
+    made.wait(lambda: bool(resets_since(made, at)), "nobody was reset", LIMIT_S)
+    made.first_answer(time.time(), by=made.other(favourite), limit_s=LIMIT_S)
+    assert resets_since(made, at) == {favourite}
+
+
+@pytest.mark.extended
+@pytest.mark.needs("nft")
+def test_a_survivor_that_has_just_begun_to_drop_pings_still_takes_over(make_lab: MakeLab) -> None:
+    made = serving(make_lab, TieBreaker.QDISK)
+    victim = made.server()
+    drop_packets(made, made.other(victim), "input", "meta l4proto icmp")
+    at = made.ask("crash", node=victim)["at"]
+    made.first_answer(time.time(), by=made.other(victim), limit_s=LIMIT_S)
+    assert resets_since(made, at) == {victim}
 
 
 def quorate(made: LabCluster, node: str) -> bool | None:
