@@ -22,6 +22,7 @@ from crm.shell.lab import cluster, layout
 from crm.shell.lab.client import ask
 from crm.shell.lab.configuration import timers_for
 from crm.shell.lab.layout import Lab, LabError, TieBreaker, Timers
+from crm.shell.lab.quorum_disk import QuorumDiskFault
 from crm.shell.lab.volatile_disk import DiskFault
 
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
@@ -33,6 +34,7 @@ _DISK_WORDS = {
     DiskFault.READ_ONLY: "is read-only",
     DiskFault.RESUME: "does not hang",
 }
+_QUORUM_DISK_WORDS = {QuorumDiskFault.FAIL: "fails", QuorumDiskFault.HANG: "hangs", QuorumDiskFault.RESUME: "works"}
 
 
 class IsolationChoice(StrEnum):
@@ -320,6 +322,21 @@ def disk(node: NodeArgument, fault: DiskFault, name: Name = "lab") -> None:
     cluster.check_node(lab, node)
     ask(lab, "disk", node=node, fault=fault)
     typer.echo(f"{node}: its disk {_DISK_WORDS[fault]}")
+
+
+@app.command("quorum-disk")
+@_refusals
+def quorum_disk(
+    fault: QuorumDiskFault,
+    node: Annotated[str, typer.Argument(help="Without it, all nodes have the fault.", show_default=False)] = "",
+    name: Name = "lab",
+) -> None:
+    """Let the quorum disk fail or hang, for one node or for all. Resume ends that."""
+    lab = layout.load(name)
+    if node:
+        cluster.check_node(lab, node)
+    ask(lab, "quorum-disk", node=node or None, fault=fault)
+    typer.echo(f"{node or 'all nodes'}: the quorum disk {_QUORUM_DISK_WORDS[fault]}")
 
 
 class ArbiterState(StrEnum):

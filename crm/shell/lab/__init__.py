@@ -10,6 +10,6 @@ isolated (`crm.shell.lab.isolation`):
   that partitions are possible. The service has a port instead of a virtual IP.
 
 Read in this order: `layout` (the files of a lab), `isolation`, `keeper` (the machine room), `machine` and `process`
-(the two kinds of nodes), `node_init` (process 1 of a node), `disk` and `volatile_disk` (its disk), `cluster` (the
-functions of `crm lab`), `demo`.
+(the two kinds of nodes), `node_init` (process 1 of a node), `disk` and `volatile_disk` (its disk), `quorum_disk`,
+`cluster` (the functions of `crm lab`), `demo`.
 """

@@ -33,6 +33,7 @@ from crm.shell.lab.machine import MachineNode
 from crm.shell.lab.node_init import STOP_LIMIT_S
 from crm.shell.lab.probe import INTERVAL_MS, Probe
 from crm.shell.lab.process import ProcessNode, Relay
+from crm.shell.lab.quorum_disk import QuorumDiskFault
 from crm.shell.lab.volatile_disk import DiskFault
 from crm.shell.lab.watchdog import Watchdog
 
@@ -87,6 +88,7 @@ class Keeper:
             "loss": self._loss,
             "cable": self._cable,
             "disk": self._disk,
+            "quorum-disk": self._quorum_disk,
             "pids": self._pids,
             "arbiter-stop": self._arbiter_stop,
             "arbiter-start": self._arbiter_start,
@@ -353,6 +355,19 @@ class Keeper:
             raise LabError("a disk that can fail needs machine isolation")
         async with self.locks[request["node"]]:
             await node.break_disk(DiskFault(request["fault"]))
+        return {"at": time.time()}
+
+    async def _quorum_disk(self, request: Reply) -> Reply:
+        """Give the quorum disk a fault for one node, or for all."""
+        nodes = [self.nodes[name] for name in ([request["node"]] if request.get("node") else self.lab.nodes)]
+        paths = [node.quorum_disk for node in nodes if isinstance(node, MachineNode) and node.quorum_disk]
+        if not paths:
+            raise LabError(
+                "there is no quorum disk that can fail (crm lab up --tie-breaker qdisk --forgetting-disks, "
+                "on a machine with /dev/fuse)"
+            )
+        for path in paths:
+            path.suffer(QuorumDiskFault(request["fault"]))
         return {"at": time.time()}
 
     async def _pids(self, request: Reply) -> Reply:

@@ -27,7 +27,8 @@ from pathlib import Path
 
 from agents.common.linux.syscalls import pidfd_open
 from crm.shell.lab import systemd_init, volatile_disk
-from crm.shell.lab.layout import POWER_ADDRESS, POWER_SUBNET, PREFIX, SUBNET, SWITCH_ADDRESS, Lab, LabError
+from crm.shell.lab.layout import POWER_ADDRESS, POWER_SUBNET, PREFIX, SUBNET, SWITCH_ADDRESS, Lab, LabError, TieBreaker
+from crm.shell.lab.quorum_disk import FUSE, QuorumDiskPath
 
 LAN_BRIDGES = 4  # The main part of the network, and up to three separated parts.
 _PR_SET_PDEATHSIG = 1
@@ -125,6 +126,8 @@ class MachineNode:
         self._systemd = lab.systemd and name in lab.nodes
         self._forgets = lab.forgetting_disks and name in lab.nodes
         self._disk: volatile_disk.Disk | None = None
+        can_fail = self._forgets and lab.tie_breaker is TieBreaker.QDISK and os.access(FUSE, os.R_OK | os.W_OK)
+        self.quorum_disk = QuorumDiskPath(lab.quorum_disk) if can_fail else None
         self.part = 0  # Part of the network that the cable is connected to.
         self.init_pid: int | None = None
         self._process: asyncio.subprocess.Process | None = None
@@ -161,6 +164,9 @@ class MachineNode:
         if self._forgets:
             await self._wait_for_disk()
             files = (*files, "--state", str(lab.state_dir(self.name)))
+        descriptors = [self.quorum_disk.connect()] if self.quorum_disk else []
+        if descriptors:
+            files = (*files, "--quorum-disk", str(lab.quorum_disk), str(descriptors[0]))
         if lab.gateways and not remote:
             files = (*files, "--gateway")
         if url := lab.console_url(self.name):
@@ -184,6 +190,7 @@ class MachineNode:
                 stdin=subprocess.DEVNULL,
                 stdout=console,
                 stderr=console,
+                pass_fds=descriptors,
                 start_new_session=True,
                 preexec_fn=die_with_parent,
                 env=os.environ | lab.environment(self.name),
@@ -208,6 +215,8 @@ class MachineNode:
             self._watch_shutdown(self._ended)
         if self._forgets:
             self._disk = volatile_disk.Disk(self.lab.disk(self.name), init_pid)
+        if self.quorum_disk:
+            self.quorum_disk.serve()
         number = self.lab.number(self.name)
         for kind, bridge in (("lan", f"lan{self.part}"), ("pwr", "power0")):
             outside = f"{kind}-{self.name}"[:15]
@@ -253,12 +262,16 @@ class MachineNode:
             os.kill(self.init_pid, signal.SIGKILL)
         if self._disk is not None:
             self._disk.thaw()
+        if self.quorum_disk:
+            self.quorum_disk.release()
         while self._ended is not None and not (await asyncio.wait([self._ended], timeout=CALLERS_S))[0]:
             self.continue_callers()
         if self._process.returncode is None:
             self._process.kill()
         await self._process.wait()
         self._process = self._ended = self.init_pid = None
+        if self.quorum_disk:
+            self.quorum_disk.disconnect()
         if self._systemd:
             systemd_init.leave(systemd_init.groups(str(self.lab.node_folder(self.name))))
         if disk is not None:

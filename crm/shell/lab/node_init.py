@@ -62,6 +62,12 @@ def make_own_mounts(
         _sh("mount", "--bind", "/dev/null", "/etc/resolv.conf")
 
 
+def mount_quorum_disk(path: Path, descriptor: int) -> None:
+    """Cover the quorum disk with the file that the keeper serves (`quorum_disk`)."""
+    disk.mount("vigil-lab", path, "fuse", options=f"fd={descriptor},rootmode=100600,user_id=0,group_id=0")
+    os.close(descriptor)
+
+
 def _make_own_identity(lab: Path) -> None:
     """Cover the files that name the host. systemd sets the host name from /etc/hostname at boot (hostname(5))."""
     name = socket.gethostname()
@@ -228,6 +234,7 @@ def main() -> None:
         parser.add_argument(f"--{name}", required=True)
     parser.add_argument("--disk", default="")
     parser.add_argument("--state", type=Path, help="the disk forgets, and holds this STATE_DIR")
+    parser.add_argument("--quorum-disk", nargs=2, metavar=("PATH", "DESCRIPTOR"), help="the quorum disk can fail")
     parser.add_argument("--remote", default="", help="the machine is no member: the RUN_DIR of its vigil-remote")
     parser.add_argument("--process", action="store_true")
     parser.add_argument("--systemd", action="store_true")
@@ -242,6 +249,8 @@ def main() -> None:
         same = same_as_the_host(arguments)
         run_dir = Path(os.environ["VIGIL_RUN_DIR"])
         make_own_mounts(Path(arguments.hosts), run_dir, arguments.disk, same, arguments.systemd, arguments.state)
+        if arguments.quorum_disk:
+            mount_quorum_disk(Path(arguments.quorum_disk[0]), int(arguments.quorum_disk[1]))
     init.greet()
     if arguments.systemd:
         signal.set_wakeup_fd(-1)

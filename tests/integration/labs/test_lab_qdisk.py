@@ -1,7 +1,7 @@
 """Two machines that share a quorum disk: whatever happens to one, exactly one side goes on and serves.
 
-All nodes see the disk throughout, also when the network between them is cut. Each lab goes through several faults, so
-that each fault meets the state that the previous one left.
+All nodes see the disk unless a test breaks it, also when the network between them is cut. Each lab goes through
+several faults, so that each fault meets the state that the previous one left.
 """
 
 from __future__ import annotations
@@ -158,3 +158,57 @@ def test_without_fencing_the_node_that_lost_is_evicted_and_stands_alone_until_it
         return detail.get("evicted_by") if isinstance(detail, dict) else None
 
     made.wait(lambda: mark() == "", "the mark stays")
+
+
+def disk_error(made: LabCluster, node: str) -> bool:
+    detail = quorum_of(made, node).get("evidence_detail")
+    return isinstance(detail, dict) and bool(detail.get("error"))
+
+
+@pytest.mark.needs("root", "loop devices", "/dev/fuse")
+@pytest.mark.parametrize("fault", ["hang", pytest.param("fail", marks=pytest.mark.extended)])
+def test_a_disk_that_breaks_in_operation_harms_nobody_and_the_node_that_has_it_wins(
+    make_lab: MakeLab, fault: str
+) -> None:
+    made = make_lab(tie_breaker=TieBreaker.QDISK, forgetting_disks=True)
+    made.configure(web_service(made.lab, action="off"))
+    made.watch()
+    made.first_answer(0.0)
+    made.wait_idle("n1")
+    server = made.server()
+
+    made.ask("quorum-disk", fault=fault)
+    made.wait(lambda: all(disk_error(made, node) for node in made.lab.nodes), "the fault is not noticed")
+    made.wait(lambda: not any(quorum_of(made, node)["evidence"] for node in made.lab.nodes), "a node stays master")
+    assert all(quorum_of(made, node)["quorate"] for node in made.lab.nodes)
+    made.ask("quorum-disk", fault="resume")
+
+    loser = master(made)
+    winner = made.other(loser)
+    made.ask("quorum-disk", fault=fault, node=loser)
+    made.wait(lambda: disk_error(made, loser) and master(made) == winner, "the other node does not become master")
+    assert made.server() == server and not made.fenced_since(0)
+
+    at = made.ask("crash", node=loser)["at"]
+    wait_fenced(made, loser, at)
+    made.first_answer(time.time(), by=winner)
+
+
+@pytest.mark.extended
+@pytest.mark.needs("root", "loop devices", "/dev/fuse")
+@pytest.mark.parametrize("fault", ["hang", "fail"])
+def test_after_a_split_without_the_disk_nobody_is_fenced_until_one_node_has_it_again(
+    make_lab: MakeLab, fault: str
+) -> None:
+    made = make_lab(tie_breaker=TieBreaker.QDISK, forgetting_disks=True)
+    made.configure(web_service(made.lab, action="off"))
+    made.watch()
+    made.first_answer(0.0)
+    made.ask("quorum-disk", fault=fault)
+    made.wait(lambda: not any(quorum_of(made, node)["evidence"] for node in made.lab.nodes), "a node stays master")
+    at = made.ask("partition", nodes=["n1"])["at"]
+    made.wait(lambda: not any(quorum_of(made, node)["quorate"] for node in made.lab.nodes), "a half claims quorum")
+    assert not made.fenced_since(at)
+    made.ask("quorum-disk", fault="resume", node="n2")
+    wait_fenced(made, "n1", at)
+    made.first_answer(time.time(), by="n2")

@@ -40,9 +40,8 @@ def needed_words(command: Any) -> list[str]:
         value = (
             "1" if param.name in ("number", "votes", "percent", "level") else "n1" if "node" in param.name else "web"
         )
-        value = (
-            {"arbiter": "stop", "cable": "plug", "disk": "resume"}.get(command.name, value) if value == "web" else value
-        )
+        choices = {"arbiter": "stop", "cable": "plug", "disk": "resume", "quorum-disk": "resume"}
+        value = choices.get(command.name, value) if value == "web" else value
         words += [param.opts[0], value] if param.opts[0].startswith("-") else [value]
     return words
 
