@@ -377,6 +377,21 @@ def test_a_service_that_stays_without_a_carrier_is_an_error_and_why_names_it():
     assert f"On {site.home}, it is broken" in " ".join(answer(site.cib, site.now, "db-copies").lines())
 
 
+@pytest.mark.parametrize("tie_breaker", ["ping", "qdisk"])
+def test_a_gateway_that_is_silent_for_all_is_one_warning_and_explains_a_silent_ping_node(tie_breaker):
+    site = Site("protect")
+    site.has(site.home, "gateway")
+    (first,) = site.findings("node-unfit")
+    site.has(site.spare, "gateway")
+    risks = [{"text": "the tie-breaker does not answer", "condition": "tie-breaker", "nodes": ["n1", "n2"]}]
+    about = {"quorum": {"quorate": True, "tie_breaker": tie_breaker}, "member_facts": {"n1": {"risks": risks}}}
+    found = read(site.cib, about, site.now).verdict.findings
+    (both,) = (each for each in found if each.code == "node-unfit")
+    assert (both.id, both.severity) == (first.id, Level.WARNING) and "n1 and n2" in both.cause
+    causes = {each.explained_by for each in found if each.condition == "tie-breaker"}
+    assert causes == {both.id if tie_breaker == "ping" else ""}
+
+
 def test_the_advice_for_a_service_that_was_switched_off_lets_it_leave():
     site = Site("protect")
     nvpairs.put(site.cib, site.cib.find(".//group"), nvpairs.META, OPTION, "false")

@@ -38,6 +38,7 @@ class DaemonSettings:
     deadtime_ms: int
     source: str = ""
     """Path of the vigil.toml that these settings were made from."""
+    tie_breaker: str = "none"
     needs_fencing: str = ""
     """Type of the tie-breaker, if both halves may continue with it.
 
@@ -113,6 +114,7 @@ def from_document(document: dict[str, Any]) -> DaemonSettings:
         log_level=str(paths.get("log_level") or "info"),
         deadtime_ms=int(document["timers"]["deadtime_ms"]),
         source=str(document.get("source", "")),
+        tie_breaker=str(document["quorum"]["tie_breaker"]["type"]),
         needs_fencing=_needs_fencing(document["quorum"]["tie_breaker"]),
         api_group=str(document.get("api", {}).get("group", "haclient")),
         api_gateway=str(document.get("api", {}).get("gateway", "vigil-gateway")),

@@ -93,6 +93,7 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
             "quorate": view is not None and view.quorate,
             "reason": view.reason if view is not None else _why_no_view(node),
             "shortfall": (view.shortfall if view is not None else Shortfall.OTHER).value,
+            "tie_breaker": node.settings.tie_breaker,
         },
         "crashing": [node.name_of(each) for each in controller.crashing(clock.now_ms())],
         "stays_out": node.stays_out,

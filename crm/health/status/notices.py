@@ -78,7 +78,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_misnamed(state, about))
     if not about.get("own_network"):
         found.extend(_nodes(state, waits, quorate=quorate))
-    found.extend(unfit.read(state))
+    found = unfit.explain_ping([*found, *unfit.read(state)], about)
     found.extend(unfit.outdated(state) if live else ())
     found.extend(_fence_devices(state))
     found.extend(_not_fenceable(state))

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
 
 from crm.admin.commands.resources import RenewDefaults
 from crm.admin.verbs import generated_settings
@@ -16,6 +17,7 @@ from crm.health.status.steps import why
 from crm.policy import unfit_services
 from crm.policy.model import ClusterState, Node, Resource
 from crm.policy.reasons.words import listed
+from crm.policy.unfit_comparison import Weight, weigh
 from crm.policy.unfit_services import Service
 
 MAX_NAMED: Final = 4
@@ -30,11 +32,26 @@ _REPAIRS: Final = {
 def read(state: ClusterState) -> Iterator[Finding]:
     faults = unfit_services.faults_of(state)
     services = unfit_services.needing(state, faults) if faults else []
+    doubts: dict[str, dict[Node, Fault]] = {}
     for node, own in faults.items():
         for fault in own:
             users = [each for each in services if fault in each.faults.get(node, ())]
-            if users:
+            if users and fault.is_active and weigh(fault) is Weight.DOUBT:
+                doubts.setdefault(fault.item, {})[node] = fault
+            elif users:
                 yield _of_fault(node, fault, users) if fault.is_active else _of_recovery(node, fault, users)
+    yield from map(_of_doubt, doubts.values())
+
+
+def explain_ping(findings: Sequence[Finding], about: Mapping[str, Any]) -> list[Finding]:
+    """Return the findings. A silent gateway explains a silent ping node, which usually is that gateway."""
+    gateway = next((each for each in findings if each.code is Code.NODE_UNFIT and not each.node), None)
+    if gateway is None or (about.get("quorum") or {}).get("tie_breaker") != "ping":
+        return list(findings)
+    ping = Code.NEXT_FAULT_RISK, "tie-breaker"
+    return [
+        replace(each, explained_by=gateway.id) if (each.code, each.condition) == ping else each for each in findings
+    ]
 
 
 def of_service(state: ClusterState, rsc: Resource) -> Iterator[Finding]:
@@ -54,6 +71,15 @@ def outdated(state: ClusterState) -> list[Finding]:
     )
     remedy = Step("To change that without a restart", RenewDefaults())
     return Finding(Code.DEFAULTS_OUTDATED, Level.NOTICE, "", text, remedy).for_each(names) if names else []
+
+
+def _of_doubt(faults: Mapping[Node, Fault]) -> Finding:
+    """Return one finding for a silence that is no node's own fault, however many nodes hear it."""
+    node, fault = next(iter(faults.items()))
+    names = listed([each.name for each in faults], MAX_NAMED)
+    text = f"On {names}, {fault.cause}. No node is known to be better, so no service moves for that."
+    remedy = Remedy(Step("Check the gateway and the switch", "ip neighbour show", node=node.name))
+    return Finding(Code.NODE_UNFIT, Level.WARNING, "", text, remedy, condition=str(fault.kind), item=fault.item)
 
 
 def _of_fault(node: Node, fault: Fault, users: Sequence[Service]) -> Finding:
