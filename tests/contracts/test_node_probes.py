@@ -37,8 +37,27 @@ subprocess.run(sys.argv[1], shell=True, check=True)
 later = routing.read(["d0"], ["192.0.2.2"])["d0"]
 print(*sorted(map(str, before.own - later.own)), later.resets != before.resets or not later.is_up)
 """
+WITNESS = """
+import asyncio, subprocess, sys
+from types import SimpleNamespace as Some
+from messaging.links import witness_probe
+witness_probe.DARK_REST_S = 0.01
+witness_probe.has_carrier = lambda _: True  # /sys shows the host's interfaces.
+async def main():
+    node, words = Some(endpoints=[Some(host="192.0.2.1")]), asyncio.Queue()
+    config = Some(timers=Some(deadtime_ms=4000), node_id=1, nodes=[node], node=lambda _: node)
+    probe = witness_probe.WitnessProbe(config, words.put_nowait)
+    probe.start()
+    print(await words.get())
+    subprocess.run(sys.argv[1], shell=True, check=True)
+    probe.look()
+    print(await words.get())
+    subprocess.run(sys.argv[2], shell=True, check=True)
+    print(await words.get())
+asyncio.run(asyncio.wait_for(main(), 60))
+"""
 INTERFACE = """
-import socket, subprocess, sys, time
+import subprocess, sys, time
 from messaging.links import arp, interface_probe
 asked, ask = [], arp.ArpAsker.ask
 arp.ArpAsker.ask = lambda self, address: (asked.append(time.monotonic()), ask(self, address))
@@ -86,6 +105,12 @@ def test_a_silent_gateway_is_asked_until_its_route_is_gone(network: Namespace, f
     changes = ("true", f"{far} ip address del 192.0.2.254/24 dev far", "true", "ip route del default")
     found = [each.rpartition(" ")[0] for each in python(network, INTERFACE, *changes)]
     assert found == ["ANSWERED None", "GATEWAY_LOST None", "GATEWAY_LOST True", "LINKED True"]
+
+
+def test_a_member_forgets_a_silent_gateway_when_its_route_is_deleted(network: Namespace, far: str) -> None:
+    neighbour = "ip neighbour replace 192.0.2.2 lladdr 02:00:00:00:00:02 dev d0 nud stale"
+    changes = (f"{far} ip address del 192.0.2.254/24 dev far", f"{neighbour}; ip route del default")
+    assert python(network, WITNESS, *changes) == ["sees", "blind", "sees"]
 
 
 def test_neighbours_that_are_off_get_no_storm_of_broadcasts(network: Namespace, far: str) -> None:

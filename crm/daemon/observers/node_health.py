@@ -115,6 +115,8 @@ class NodeHealth:
             targets = _targets(each for known in self._places.values() for each in known.items())
             self._tracker.use(targets, now_ms())
             self._probes.keep(targets)
+            if kind is Kind.NETWORK:  # A route must be seen before its loss can be.
+                self._locate_ms[Kind.ROUTE] = 0
 
     async def _find_places(self, kind: Kind) -> dict[Requirement, str]:
         """Return the item of each requirement. A fault may hide a place, so the last known one stays."""

@@ -13,7 +13,7 @@ import os
 import queue
 import subprocess
 import threading
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
@@ -153,17 +153,11 @@ class NodeTests:
     def _disks(self, mounted: Collection[str], requirements: Collection[Requirement]) -> dict[Requirement, str | None]:
         """Return one mount point for each file system, although it may be mounted in several places.
 
-        A volume gets the device below DRBD instead. A folder that is mounted read-only is not probed, unless the
-        service must write there.
+        A volume gets the device below DRBD instead.
         """
         mounts, moving = mount_table.read(), {*mounted, *map(os.path.realpath, mounted)}
-        on: dict[Requirement, Mount | None] = {}
+        on = {each: _find_mount(each, mounts, moving) for each in requirements if not each.volume}
         below = {each: local_disk.find(each.volume) for each in requirements if each.volume}
-        for each in (each for each in requirements if not each.volume):
-            real = os.path.realpath(unescape_path(each.place))
-            moves = any(PurePath(path).is_relative_to(point) for path in (each.place, real) for point in moving)
-            mount = None if moves else mount_table.of(mounts, real)
-            on[each] = mount if mount and (mount.writable or each.writes) else None
         chosen: dict[str, Mount] = {}
         for mount in sorted(filter(None, on.values()), key=lambda each: (not each.writable, len(each.point))):
             chosen.setdefault(mount.device, mount)
@@ -208,6 +202,15 @@ def _members(resolved: Any) -> Iterable[str]:
     for host in (end["host"] for node in resolved["nodes"] for end in node["endpoints"]):
         with suppress(ValueError):  # a serial line
             yield str(ip_address(resolved.get("hosts", {}).get(host, host)))
+
+
+def _find_mount(requirement: Requirement, mounts: Mapping[str, Mount], moving: Collection[str]) -> Mount | None:
+    """Return None for a folder that the cluster mounts, and for a read-only one that the service need not write."""
+    real = os.path.realpath(unescape_path(requirement.place))
+    if any(PurePath(path).is_relative_to(point) for path in (requirement.place, real) for point in moving):
+        return None
+    mount = mount_table.of(mounts, real)
+    return mount if mount and (mount.writable or requirement.writes) else None
 
 
 def _counters_of(mount: Mount) -> Path:

@@ -29,10 +29,10 @@ _DEFAULTS: Final = {"default": ("0.0.0.0/0", "::/0")}
 
 
 class Requirement(NamedTuple):
-    """What one top-level resource needs. `place`: an address, a network or a path. `nic`: the interface, if a person has named it.
+    """What one top-level resource needs. `place`: an address, a network or a path.
 
-    `holds`: the resource has its data or its address there. `volume`: it needs the disk below that volume.
-    `writes`: it cannot work if that disk is read-only.
+    `nic`: the interface, if a person has named it. `holds`: the resource has its data or its address there. `volume`:
+    it needs the disk below that volume. `writes`: it cannot work if that disk is read-only.
     """
 
     kind: Kind

@@ -111,7 +111,7 @@ class Proof(NamedTuple):
     grades_ms: tuple[int, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the answer. 0.5.0 reads only `well_ms` and `only_linked`, which mean the highest or the lowest grade."""
+        """Return the answer. 0.5.0 reads `well_ms`: the highest grade, or with `only_linked` the lowest."""
         only_linked = len(self.grades_ms) < len(Grade)
         well_ms = self.grades_ms[Grade.SOUND if only_linked else Grade.FULL]
         return {"age_ms": self.age_ms, "grades_ms": self.grades_ms, "well_ms": well_ms, "only_linked": only_linked}
