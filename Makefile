@@ -115,8 +115,8 @@ test-oldest: setup ## an installation with the lower bounds of pyproject.toml
 MINUTES ?= 10
 SEED ?= 1000001
 soak: setup ## further seeds of the simulator on all cores, for MINUTES and from SEED on
-	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 5 }'); failed=0; \
-	for scope in membership cluster edits meddling half-dead; do \
+	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 6 }'); failed=0; \
+	for scope in membership cluster edits meddling half-dead combined; do \
 		echo "$$scope: $$minutes minutes, from seed $(SEED) on"; \
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed

@@ -37,7 +37,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m crm.simulator", description=__doc__)
     parser.add_argument(
         "--scope",
-        choices=["membership", "cluster", "edits", "meddling", "tie-breaker", "half-dead"],
+        choices=["membership", "cluster", "edits", "meddling", "tie-breaker", "half-dead", "combined"],
         default="membership",
     )
     parser.add_argument("--seeds", type=seeds, default=range(1, 301), help="one seed or a range: 1-300")

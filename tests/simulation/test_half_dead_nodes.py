@@ -39,6 +39,12 @@ def test_random_faults_break_no_promise(seed):
     assert not outcome.failure, f"seed {seed}: {outcome.failure}"
 
 
+@pytest.mark.parametrize("seed", [2, *(pytest.param(each, marks=pytest.mark.extended) for each in range(3, 13))])
+def test_combined_faults_and_changes_move_a_service_if_and_only_if_its_clients_gain(seed):
+    outcome = course.run(seed, combined=True)
+    assert not outcome.failure, f"seed {seed}: {outcome.failure}"
+
+
 def test_a_due_fencing_does_not_wait_for_a_start_on_its_target():
     """The stop of one resource fails, while the start of another one hangs on the same node."""
     configuration = half_dead.configuration(random.Random(0), ["n1", "n2", "n3"])

@@ -155,7 +155,10 @@ class Clients:
 
     def standby(self, box: Box, value: str = "") -> None:
         target = self._rng.choice(list(self._world.boxes.values()))
-        self._apply(box, self._node_attribute(target, "standby", value or self._rng.choice(("on", "off"))))
+        self.set_standby(box, target, value or self._rng.choice(("on", "off")))
+
+    def set_standby(self, box: Box, target: Box, value: str) -> None:
+        self._apply(box, self._node_attribute(target, "standby", value))
 
     @staticmethod
     def _node_attribute(target: Box, name: str, value: str) -> Operation:

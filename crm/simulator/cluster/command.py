@@ -60,10 +60,11 @@ def run_one(scope: str, seed: int, mutant: str | None, trace: bool) -> Outcome:
             seed,
             trace,
             faultless=scope == "edits",
-            statements=scope not in ("meddling", "half-dead"),
+            statements=scope not in ("meddling", "half-dead", "combined"),
             meddled=scope == "meddling",
             tied=scope == "tie-breaker",
             unfit=scope == "half-dead",
+            combined=scope == "combined",
         )
 
 

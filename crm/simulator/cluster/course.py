@@ -43,6 +43,7 @@ from crm.simulator.cluster import half_dead, meddling, tie_breaker
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
+from crm.simulator.cluster.combined_faults import CombinedFaults
 from crm.simulator.cluster.crm import awaited_operations
 from crm.simulator.cluster.dice import Dice
 from crm.simulator.cluster.editing import Editor
@@ -105,16 +106,18 @@ def run(
     meddled: bool = False,
     tied: bool = False,
     unfit: bool = False,
+    combined: bool = False,
 ) -> Outcome:
     """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome.
 
     `statements`: afterwards, check plans, rehearsals and verdicts in the settled cluster. `meddled`: a person
     disturbs the cluster instead of faults (`meddling`). `tied`: two nodes with a ping node (`tie_breaker`).
     `unfit`: machines lose their network or their disk, but not their heartbeats (`half_dead`).
+    `combined`: several of those faults meet an administrator's changes (`combined_faults`).
     """
     dice = Dice(seed)
     drawing = meddling.draw if meddled else draw_faultless if faultless else draw
-    swarm = tie_breaker.draw(seed) if tied else half_dead.draw(seed) if unfit else drawing(dice)
+    swarm = tie_breaker.draw(seed) if tied else half_dead.draw(seed) if unfit or combined else drawing(dice)
     outcome = Outcome(seed, swarm)
     place = "/dev/shm" if Path("/dev/shm").is_dir() else None
     silenced = logging.root.manager.disable
@@ -127,7 +130,8 @@ def run(
         asyncio._set_running_loop(world.loop)
         try:
             course.bring_up()
-            course.meddle() if meddled else course.half_death.strike() if unfit else course.safety()
+            strike = course.combined.strike if combined else course.half_death.strike if unfit else course.safety
+            course.meddle() if meddled else strike()
             outcome.settled_after_ms = course.liveness()
             cuts = world.power.cuts
             if statements:
@@ -163,6 +167,7 @@ class Course:
         self.lasting = Lasting(world, self.clients)
         self.meddler = meddling.Meddler(world, self.clients, self._calm_down)
         self.half_death = half_dead.HalfDeath(world, self._calm_down)
+        self.combined = CombinedFaults(self.half_death, self.clients, self._calm_down)
         self.world = world
         self._rng = world.dice.of("course")
         self._swarm = world.cluster_swarm
