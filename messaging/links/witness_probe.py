@@ -25,6 +25,7 @@ import contextlib
 import logging
 import os
 import socket
+import time
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
@@ -45,6 +46,11 @@ assume that there is no other half.
 DEAF_DEADTIMES = 2
 """A node may turn deaf a deadtime before the split, and the other half needs another one for its tie-breaker. So
 deafness is valid for so many deadtimes longer than `HOLD_S`.
+"""
+
+QUIET_S = 60.0
+"""A node pings nobody for so long after its start, unless a resource has an address. A cluster that is being set up
+has no clients yet, and a ping would enter its witness into the kernel's table of neighbours.
 """
 
 PING_SHARE = 0.75
@@ -81,6 +87,9 @@ class WitnessProbe:
         self._pinged = ""
         """The last witness that has answered a ping."""
         self._deaf_since_s: float | None = None
+        self._quiet_until_s = time.monotonic() + QUIET_S
+        self._has_clients = asyncio.Event()
+        """Ends the rest when the first address is known."""
         self._word = Finding.UNKNOWN
         self._bright_s = 0.0
         """Last time at which the network was not known to be down."""
@@ -97,6 +106,8 @@ class WitnessProbe:
 
     def serve(self, addresses: Collection[str]) -> None:
         """Store the addresses of the cluster's resources, which decide which networks count."""
+        if addresses and not self._resources:
+            self._has_clients.set()
         self._resources = frozenset(addresses)
 
     def start(self) -> None:
@@ -136,13 +147,15 @@ class WitnessProbe:
             if urgent or word is not self._word:
                 self._word, urgent = word, False
                 self._on_word(word)
-            await asyncio.sleep(REST_S if word in (Finding.SEES, Finding.LINKED) else DARK_REST_S)
+            await _is_set_within(self._has_clients, REST_S if word in (Finding.SEES, Finding.LINKED) else DARK_REST_S)
+            self._has_clients.clear()
 
     async def _is_deaf(self, *, urgent: bool) -> bool:
         """Ping the witness that has just answered. Only a regular check waits for one that may never answer pings."""
         witness = next(each for each in self._outlook.witnesses if each.address in self._answers)
-        is_known, now_s = witness.address == self._pinged, asyncio.get_running_loop().time()
-        if (is_known or not urgent) and await _answers_ping(witness, PING_SHARE * self._look_s):
+        is_known, now_s = witness.address == self._pinged, time.monotonic()
+        may_learn = not urgent and (bool(self._resources) or now_s >= self._quiet_until_s)
+        if (is_known or may_learn) and await _answers_ping(witness, PING_SHARE * self._look_s):
             self._pinged, self._deaf_since_s = witness.address, None
             return False
         if is_known and self._deaf_since_s is None:
