@@ -95,6 +95,8 @@ class _Trials:
         self._state, self._constraints, self._services, self._concerned = state, constraints, services, concerned
         self._anchors = list(_anchors(state))
         self._burdens = {each: _tolerable_burdens(state, each) for each in services}
+        ranks, at_first = range(max(map(len, self._burdens.values()))), (True, False)
+        self._attempts = list(map(_Attempt._make, product(at_first, ranks, at_first, at_first)))
         self._together = related(state.cib, ("rsc_colocation",))
         self._plain = self._assign(())
 
@@ -119,8 +121,7 @@ class _Trials:
         kept: list[Location] = []
         open_ = list(self._services)
         tried: set[frozenset[tuple[Resource, Node]]] = {frozenset()}
-        ranks, at_first = range(max(map(len, self._burdens.values()))), (True, False)
-        for attempt in map(_Attempt._make, product(at_first, ranks, at_first, at_first)):
+        for attempt in self._attempts:
             bans = [ban for service in open_ for ban in self._bans(service, attempt)]
             if (banned := frozenset((ban.resource, node) for ban in bans for node in ban.scores)) in tried:
                 continue
@@ -133,24 +134,31 @@ class _Trials:
             open_ = [each for each in open_ if self._component(each.tops[0]) in harmed]
         return kept
 
-    def _bans(self, service: Service, attempt: _Attempt) -> Iterator[Location]:
+    def _bans(self, service: Service, attempt: _Attempt, fenced: Node | None = None) -> Iterator[Location]:
+        """Yield the bans of one service. `fenced`: the node that holds it, and whose fencing is being tried."""
         homes = [node for node in self._state.nodes if service.serves_on(node)]
         better = {home: self._better_nodes(service, home, service.present_faults(home)) for home in homes}
         left = [home for home in homes if better[home] and attempt.evicts and not _cannot_stop(service, home)]
+        if fenced is not None:
+            left, better = [fenced], {fenced: self._better_nodes(service, fenced, _lasting(service, fenced))}
         for home in left:
             yield from self._evict(service, home, better[home])
-        tolerated = self._burdens[service][: attempt.rank + 1][-1]
         for node in (each for each in service.faults if each not in homes):
             if left or not homes:
-                fault = service.present_faults(node)[0] if sum_up(service, node) > tolerated else None
+                fault = self._find_excess(service, node, attempt.rank)
             else:
                 fault = None if node in better[homes[0]] else find_drawback(service, node, homes[0])
             if fault is not None:
                 yield from _ban(service, [node], f"on {node.name}, {fault.cause}")
             elif attempt.waits:
                 yield from self._wait_for(service, node)
-        for node in service.faults if attempt.needs_proof else ():
-            yield from self._keep_to_proven(service, node, homes)
+        if attempt.needs_proof:
+            yield from self._keep_to_proven(service, homes)
+
+    def _find_excess(self, service: Service, node: Node, rank: int) -> Fault | None:
+        """Return a fault of a node whose burden is greater than this rank tolerates."""
+        tolerated = self._burdens[service][: rank + 1][-1]
+        return service.present_faults(node)[0] if sum_up(service, node) > tolerated else None
 
     def _better_nodes(self, service: Service, home: Node, reasons: Sequence[Fault]) -> list[Node]:
         return [node for node in self._state.nodes if is_better(service, node, home, reasons)] if reasons else []
@@ -161,13 +169,13 @@ class _Trials:
         others = [node for node in self._state.nodes if node is not home and node not in better]
         yield from _ban(service, others, f"it leaves {home.name} only for a node that has proven to be better")
 
-    def _keep_to_proven(self, service: Service, unfit: Node, homes: Collection[Node]) -> Iterator[Location]:
-        """Yield the ban from the nodes that have given no proof against a fault, which the service may have left."""
-        faults = [each for each in service.faults[unfit] if each.fit]
-        others = (node for node in self._state.nodes if node not in homes and node not in service.faults)
-        unproven = (node for node in others if any(node.name not in each.fit for each in faults))
-        banned = [node for node in unproven if not self._is_moved_to(service, node)]
-        yield from _ban(service, banned, f"this node has not proven that it lacks the fault of {unfit.name}")
+    def _keep_to_proven(self, service: Service, homes: Collection[Node]) -> Iterator[Location]:
+        """Yield the bans from the nodes that have given no proof against a fault, which the service may have left."""
+        others = [node for node in self._state.nodes if node not in homes and node not in service.faults]
+        for unfit, faults in service.faults.items():
+            unproven = (node for node in others if any(each.fit and node.name not in each.fit for each in faults))
+            banned = [node for node in unproven if not self._is_moved_to(service, node)]
+            yield from _ban(service, banned, f"this node has not proven that it lacks the fault of {unfit.name}")
 
     def _wait_for(self, service: Service, node: Node) -> Iterator[Location]:
         """Yield the ban from a node that has just recovered. A person's move outranks it, unless the fault flaps."""
@@ -222,15 +230,20 @@ class _Trials:
             return None
         cause = Cause(CAUSE, node.name, f"{node.name} is fenced")
         without = [Location(top, {node: -INFINITY}, cause) for top in self._state.resources]
-        better = {each: self._better_nodes(each, node, faults) for each, faults in stuck.items()}
-        all_bans = [*bans, *(ban for each in stuck for ban in self._evict(each, node, better[each]))]
-        trial = self._assign((*all_bans, *without))
-        harmed = self._harmed(trial)
-        saved = [each for each in stuck if all(_is_up(top, trial) and top not in harmed for top in each.tops)]
+        tops = {top for each in stuck for top in each.tops}
+        others = [each for each in bans if each.resource not in tops]
         doomed = {name for faults in stuck.values() for fault in faults for name in fault.holders}
-        if not saved or not _are_doomed(harmed, doomed, service_parts.owners(self._state.cib)):
-            return None
-        return f"{stuck[saved[0]][0].cause} there, so {saved[0].name} cannot be stopped", all_bans
+        for attempt in (each for each in self._attempts if each.evicts):
+            all_bans = [*others, *(ban for each in stuck for ban in self._bans(each, attempt, node))]
+            if saved := self._find_saved(stuck, self._assign((*all_bans, *without)), doomed):
+                return f"{stuck[saved][0].cause} there, so {saved.name} cannot be stopped", all_bans
+        return None
+
+    def _find_saved(self, stuck: Iterable[Service], trial: Assignment, doomed: Collection[str]) -> Service | None:
+        """Return a service that would run after a fencing. None if that would cost one that is not doomed anyway."""
+        harmed = self._harmed(trial)
+        saved = (each for each in stuck if all(_is_up(top, trial) and top not in harmed for top in each.tops))
+        return next(saved, None) if _are_doomed(harmed, doomed, service_parts.owners(self._state.cib)) else None
 
 
 def _tolerable_burdens(state: ClusterState, service: Service) -> list[Burden]:

@@ -211,6 +211,13 @@ def test_a_doubt_about_the_spare_does_not_keep_a_service_on_a_disk_that_hangs(th
     assert list(site.fenced()) == [site.home]
 
 
+def test_the_wait_for_a_spare_that_has_recovered_does_not_keep_a_service_on_a_disk_that_hangs():
+    site = Site("postgresql")
+    site.has(site.home, "hang")
+    site.suffer(site.spare, phase=Phase.FLAPPING)
+    assert list(site.fenced()) == [site.home]
+
+
 def three_nodes():
     site = Site("protect", more="location first shop inf: n1")
     site.load("node 3: n3")
@@ -240,6 +247,14 @@ def test_a_service_takes_the_best_node_that_may_run_it(standby, place):
     site.has("n3", "gateway")
     site.serve("two faults")
     assert site.place() == place and site.stays()
+
+
+def test_after_a_fencing_a_service_starts_on_the_best_node():
+    site = three_nodes()
+    site.set("n1", {ATTRIBUTE: node_faults.text_of([replace(site.fault("n1", **FAULTS["hang"]), holders=("shop",))])})
+    site.has("n3", "cut")
+    steps = [each for each in schedule(site.cib, site.now, masked=False).synapses if not each.pseudo]
+    assert list(site.fenced()) == ["n1"] and {each.node.name for each in steps if each.task == "start"} == {"n2"}
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.extended) for each in range(2, 11))])

@@ -6,7 +6,8 @@ says which clients each machine could serve, and checks two promises:
 
 - A service is not moved or fenced while no other machine could serve more clients. It may only go to a machine that a
   constraint prefers, if that serves as many.
-- A service ends each step on a machine that serves the most clients, after one move at most for each change.
+- A service ends each step on a machine that serves the most clients, after one move at most for each change
+  and each boot.
 
 No probe knows a fault in its first seconds. So a spare that breaks together with the service's machine may still get
 the service for a moment. For the same reason a fenced machine is repaired before it boots, because a preference would
@@ -77,17 +78,20 @@ class CombinedFaults:
             raise Violation("the service runs nowhere")
         boots, stops = {box.name: box.boots for box in self._boxes}, self._count_stops()
         best_before = max((self._serves(box) for box in self._boxes if box is not home), default=Served.NOBODY)
+        standby, was_worse = self._standby, self._serves(home) is not Served.ALL
         for change in reversed(changes):  # A person's change takes a while, and the judge looks only at its result.
             change(home)
         here = self._serves(home)
         is_needed = here is Served.NOBODY or here < max(best_before, *map(self._serves, self._boxes))
+        # A spare that leaves its standby can take the service before a repair of the same moment is known.
+        is_needed |= was_worse and standby is not None and self._standby is None
         stuck = [box for box in self._boxes if is_needed and box.hardware.disk_hangs]
         self._wait()
         fenced = [box for box in self._boxes if box.boots > boots[box.name]]
         if needless := [box.name for box in fenced if box not in stuck]:
             raise Violation(f"{needless[0]} was fenced without need")
         stops = self._count_stops() - stops
-        self._check_place(home, stops - is_needed * len(changes), was_fenced=bool(fenced))
+        self._check_place(home, stops - is_needed * (len(changes) + len(fenced)), was_fenced=bool(fenced))
 
     def _check_place(self, home: Box, needless_stops: int, *, was_fenced: bool) -> None:
         place, best = self._machines.place(APPLICATION), max(self._boxes, key=self._serves)
