@@ -71,12 +71,17 @@ def with_unfit_avoided(state: ClusterState, constraints: Constraints) -> Locatio
     return trials.locations(bans)
 
 
-def _anchors(state: ClusterState) -> Iterator[Location]:
-    """Yield the least stickiness for the services that have none."""
+def _anchors(state: ClusterState, plain: Assignment) -> Iterator[Location]:
+    """Yield the least scores that keep the bans from changing the even spread.
+
+    A service without stickiness stays. One that needs a new node takes the one that it would get without any ban.
+    """
     for top in (each for each in state.resources if not isinstance(each, Clone)):
-        loose = (leaf for leaf in top.leaves()[:1] if leaf.stickiness <= 0)
-        if homes := [node for leaf in loose for node in leaf.active_nodes]:
-            yield Location(top, dict.fromkeys(homes, 1), Cause(CAUSE, top.id, "it stays while a node is unfit"))
+        active = {node: leaf for leaf in top.leaves()[:1] for node in leaf.active_nodes}
+        scores = {node: 1 for node in _homes(top, plain) if node not in active}
+        scores |= {node: 2 for node, leaf in active.items() if leaf.stickiness <= 0}
+        if scores:
+            yield Location(top, scores, Cause(CAUSE, top.id, "another service's fault does not move it"))
 
 
 def _ban(service: Service, nodes: Iterable[Node], text: str) -> Iterator[Location]:
@@ -93,12 +98,12 @@ class _Trials:
     ) -> None:
         """`concerned`: all services that need something faulty. `services`: those of them that leave."""
         self._state, self._constraints, self._services, self._concerned = state, constraints, services, concerned
-        self._anchors = list(_anchors(state))
         self._burdens = {each: _tolerable_burdens(state, each) for each in services}
         ranks, at_first = range(max(map(len, self._burdens.values()))), (True, False)
         self._attempts = list(map(_Attempt._make, product(at_first, ranks, at_first, at_first)))
         self._together = related(state.cib, ("rsc_colocation",))
-        self._plain = self._assign(())
+        self._plain = assign(state, constraints.locations, constraints.colocations)
+        self._anchors = list(_anchors(state, self._plain))
 
     def locations(self, bans: Sequence[Location]) -> Locations:
         own = self._constraints.locations
@@ -147,7 +152,7 @@ class _Trials:
             if left or not homes:
                 fault = self._find_excess(service, node, attempt.rank)
             else:
-                fault = None if node in better[homes[0]] else find_drawback(service, node, homes[0])
+                fault = find_drawback(service, node, homes[0])
             if fault is not None:
                 yield from _ban(service, [node], f"on {node.name}, {fault.cause}")
             elif attempt.waits:

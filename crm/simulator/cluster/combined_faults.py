@@ -10,7 +10,7 @@ says which clients each machine could serve, and checks two promises:
   and each boot.
 
 No probe knows a fault in its first seconds. So a spare that breaks together with the service's machine may still get
-the service for a moment. For the same reason a fenced machine is repaired before it boots, because a preference would
+the service for a moment. For the same reason a fenced machine is repaired as it boots, because a preference would
 bring the service back at once.
 """
 
@@ -103,9 +103,10 @@ class CombinedFaults:
 
     def _wait(self) -> None:
         for _ in range(STEP_MS // GLANCE_MS):
+            boots = {box.name: box.boots for box in self._boxes}
             self._world.run_for(GLANCE_MS)
             for box, fault in product(self._boxes, FAULTS):
-                if not box.powered:
+                if not box.powered or box.boots > boots[box.name]:
                     self._machines.set(box, fault, False)
         self._settle()
 
