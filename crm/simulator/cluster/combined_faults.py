@@ -66,7 +66,8 @@ class CombinedFaults:
         faults = (self._break_home, self._break_home, self._break_any, self._break_all, self._repair, self._repair)
         deeds = (self._remount, self._side_route, self._bounce_link, self._default_routes, self._toggle_standby)
         for _ in range(STEPS):
-            self.step(self._rng.choice(faults), *self._rng.choices((*faults, *deeds, *deeds), k=self._rng.randrange(2)))
+            last = self._rng.choice(faults)
+            self.step(*self._rng.choices((*faults, *deeds, *deeds), k=self._rng.randrange(2)), last)
         self._machines.repair()
 
     # --- the judge
@@ -79,10 +80,11 @@ class CombinedFaults:
         boots, stops = {box.name: box.boots for box in self._boxes}, self._count_stops()
         best_before = max((self._serves(box) for box in self._boxes if box is not home), default=Served.NOBODY)
         standby, was_worse = self._standby, self._serves(home) is not Served.ALL
-        for change in reversed(changes):  # A person's change takes a while, and the judge looks only at its result.
+        is_needed = False
+        for change in changes:  # The second change may undo the first one after the service has moved.
             change(home)
-        here = self._serves(home)
-        is_needed = here is Served.NOBODY or here < max(best_before, *map(self._serves, self._boxes))
+            here = self._serves(home)
+            is_needed |= here is Served.NOBODY or here < max(best_before, *map(self._serves, self._boxes))
         # A spare that leaves its standby can take the service before a repair of the same moment is known.
         is_needed |= was_worse and standby is not None and self._standby is None
         stuck = [box for box in self._boxes if is_needed and box.hardware.disk_hangs]
