@@ -6,5 +6,5 @@ also reads back what the set-up has arranged. No check changes a resource.
 
 `crm.health.checks.required_checks` makes the `given` values of each check. The daemon adds `active` (the resource runs
 here), `listens` (its ports on other nodes), `peers` (the other members), `notes` (the folder for `agents.checks.notes`)
-and `round_s`.
+and `round_s`. A unit also gets `observer` (`crm.daemon.observers.write_watch`).
 """

@@ -13,6 +13,7 @@ from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import written_path
 
 _CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
+_PLACES: Final = ("written", "chosen", "follows", "dispensable")
 MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
 SCRIPTS: Final = (".py", ".sh", ".js", ".mjs", ".jar", ".rb", ".pl", ".php", ".dll")
 """The endings of files that an interpreter runs."""
@@ -84,6 +85,14 @@ class Result:
     """The ports of the service that no firewall closes, by the node at which this one has tried them."""
     chosen: Sequence[str] = ()
     """The places of `written` that the application has chosen itself. On another node, they may belong to others."""
+    follows: Sequence[str] = ()
+    """The mirrored and mounted places in which the unit was seen to write."""
+    dispensable: Sequence[str] = ()
+    """The logs, caches and temporary files that it was seen to write."""
+    observed_s: int | None = None
+    """For how long it has run here with all its writes observed. None: the node cannot observe them all."""
+    writers: Sequence[str] = ()
+    """The units, containers and processes that work for it. Only the node's own observer gets them."""
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Result:
@@ -97,8 +106,8 @@ class Result:
         files, settings, contents = (
             {form(path): value for path, value in each.items()} for each in (self.files, self.settings, self.contents)
         )
-        written, chosen = tuple(map(form, self.written)), tuple(map(form, self.chosen))
-        return replace(self, files=files, settings=settings, contents=contents, written=written, chosen=chosen)
+        places: dict[str, Any] = {name: tuple(map(form, getattr(self, name))) for name in _PLACES}
+        return replace(self, files=files, settings=settings, contents=contents, **places)
 
 
 def lacks_network(result: Result) -> bool:

@@ -31,6 +31,7 @@ class Unmet(StrEnum):
     TEST_FAILED = "test-failed"
     STATE_STAYS = "state-stays"
     HOST_IN_PATH = "host-in-path"
+    UNOBSERVED = "unobserved"
     NO_RIGHT = "no-right"
     STARTS_ITSELF = "starts-itself"
     PART_DOWN = "part-down"

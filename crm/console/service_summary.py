@@ -57,6 +57,8 @@ class Service:
     """Whether the cluster makes its rounds of checks."""
     barring: tuple[str, ...] = ()
     """What keeps a spare from starting it, and has no finding because of `accepted-conditions`."""
+    unobserved: str = ""
+    """Why it is not known yet whether data would stay behind."""
 
     @property
     def places(self) -> list[str]:
@@ -139,6 +141,8 @@ def _failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
     if fatal := next((each for each in deaths or () if tops.intersection(each.down())), None):
         head = f"If {fatal.faults[0].what} dies, it stays down."
         return Answer(Health.WARNING, "No", (head, *(problems.reasons if problems else _why_down(fatal, tops))))
+    if left := _left_behind(service):
+        return Answer(Health.WARNING, "Not with all its data", tuple(left[:MAX_REASONS]))
     behind = (each for each in service.status.standbys if each.resource in tops and each.endangers)
     if problems and problems.health is Health.WARNING:
         return problems
@@ -150,6 +154,11 @@ def _failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
         return Answer(Health.UNKNOWN, "Not known", (unknown,))
     survives = f"It survives the death of {' or '.join(service.places)} in a rehearsal. Only a drill proves more."
     return Answer(Health.GOOD, "Yes, as far as the checks show", (survives,))
+
+
+def _left_behind(service: Service) -> list[str]:
+    """Return the causes of the findings about data that stay. An acceptance declares such data dispensable."""
+    return [each.cause for each in service.findings if each.code is Code.STATE_LEFT_BEHIND and not each.accepted]
 
 
 def _why_down(result: Result, tops: Collection[str]) -> list[str]:
@@ -166,6 +175,8 @@ def _unknown(service: Service, deaths: Sequence[Result] | None) -> str:
         return "The checks of the spares are switched off (spare-check-interval=0)."
     if unchecked := list(dict.fromkeys(each.node for each in service.checks if not each.has_result)):
         return f"The checks on {listed(unchecked)} have no current result."
+    if service.unobserved:
+        return f"Data may stay behind. {service.unobserved}"
     doubtful = (each for each in deaths if each.uncertain or each.restless)
     return next((" ".join(each.depends_on) or "The cluster would not come to rest." for each in doubtful), "")
 

@@ -176,7 +176,9 @@ def tell_consequences(
     """Get the consent to the configuration `root`, which replaces `base` (see `consent`)."""
     from crm.forecast.review.command import Review
 
-    consent(shell, Review(base, root, tuple(named), thorough=safe or shell.preview), safe=safe, live=live)
+    cluster = shell.session if live else None
+    found = Review(base, root, tuple(named), thorough=safe or shell.preview, cluster=cluster)
+    consent(shell, found, safe=safe, live=live)
 
 
 def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = True, ask: bool = True) -> frozenset[Kind]:
@@ -263,8 +265,9 @@ def grave(found: Review) -> str:
     return sentences(found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)))
 
 
-def left_running(found: Review) -> str:
-    return sentences(found.costs(frozenset((Kind.LEFT_RUNNING,))))
+def left_on_node(found: Review) -> str:
+    """Return the services and the data that stay on a node that is taken away."""
+    return sentences(found.costs(frozenset((Kind.LEFT_RUNNING, Kind.LEFT_AT_SHUTDOWN))))
 
 
 def problems_of(shell: Shell, configuration: Configuration) -> tuple[Problem, ...]:

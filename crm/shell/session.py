@@ -57,6 +57,7 @@ READING: Final = frozenset(
         *("cib.query", "cib.check", "cib.history", "cib.version", "status", "membership", "attribute.query"),
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
         *("availability.record", "fencing.devices", "fencing.monitor", "fencing.ask", "fencing.probe"),
+        "checks.refresh",
         *node_steps.reading_methods(),
     }
 )

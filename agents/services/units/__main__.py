@@ -31,7 +31,7 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
     if step == "discover":
         from agents.services.units.discovery import belongings  # The other steps start sooner without it.
 
-        return {name: asdict(belongings(name, order.followed, order.foreign)) for name in order.units}
+        return {name: asdict(belongings(name, order.followed, order.foreign, order.writes)) for name in order.units}
     if step == "ask":
         with ThreadPoolExecutor(MAX_TRIED) as threads:  # Each port behind a firewall costs a timeout.
             return dict(zip(order.checks, threads.map(partial(_ask, ip=order.ip), order.checks), strict=True))

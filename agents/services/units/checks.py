@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import shutil
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
-from typing import Final
+from typing import Any, Final
 
 from agents.checks import config_test, replaced_programs
 from agents.checks.check import MADE_AT_START, Check, Result, is_in, stamps
@@ -22,6 +22,7 @@ from agents.services.units import inspection, sockets
 from agents.services.units.facts import Place, Unit
 from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
+from agents.services.units.writes import ledger
 
 _UNIT_FILES: Final = "/etc/systemd/system"
 _OF_ALL_UNITS: Final = ("/etc/passwd", "/etc/group", "/run/systemd/generator", _UNIT_FILES)
@@ -68,8 +69,12 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     result = _with_replaced(result, application)
     if check.given["cloned"]:  # Each copy has its own state.
         return result
-    state = State(application, followed, map(unescape_path, check.given.get("foreign", ())))
+    observer = check.given.get("observer", {})
+    noted = ledger.of_units(observer.get("ledger", ""), [check.given["unit"]])
+    state = State(application, followed, map(unescape_path, check.given.get("foreign", ())), noted)
     places = state.places()
+    if observer and not is_opaque:
+        result = _with_observation(result, observer, state, application)
     named = (
         HostProblem(
             Unmet.HOST_IN_PATH,
@@ -90,6 +95,21 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
         chosen=chosen,
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
+
+
+def _with_observation(result: Result, observer: Mapping[str, Any], state: State, application: UnitSettings) -> Result:
+    found, (follows, dispensable) = application.unit, state.harmless()
+    own = application.family[0]
+    # Such a socket starts an instance for each connection.
+    jobs = [f"{application.stem}@.service"] if own.get("Accept") == "yes" else application.listed("Triggers")
+    writers = sorted({found.name, *found.parts, *jobs, *found.container_ids, *state.processes})
+    result = replace(result, follows=follows, dispensable=dispensable, writers=writers)
+    if observer["problem"]:
+        cause = f"Vigil does not see all that {found.name} writes, because {observer['problem']}"
+        blind = HostProblem(Unmet.UNOBSERVED, cause, "data may stay behind unnoticed. See", "crm help guide/checks")
+        return replace(result, obstacles=(*result.obstacles, blind))
+    whole_s = observer["whole_s"]
+    return replace(result, observed_s=whole_s and min(whole_s, state.running_s))
 
 
 def _without_right(state: State, followed: Sequence[str]) -> Iterator[HostProblem]:
@@ -113,9 +133,10 @@ def _written(notes: Notes, places: Sequence[Place], followed: Sequence[str], *, 
         elif is_firm and os.path.exists(path) and not any(is_in(path, [one]) or is_in(one, [path]) for one in followed):
             found[path] = is_firm
     # A package makes files on each node. They only count where the application has run.
-    found |= {each.path: each.firm for each in places if each.written and is_running}
+    found |= {each.path: each.firm for each in places if each.written and is_running and not each.observed}
     notes.put("written", found)
-    return sorted(found)
+    # The observer has its own ledger, and forgets a place with its last file.
+    return sorted({*found, *(each.path for each in places if each.observed)})
 
 
 def _contents(notes: Notes, places: Sequence[Place], round_s: int) -> dict[str, str]:

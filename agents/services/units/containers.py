@@ -42,6 +42,7 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         unit,
         obstacles=(*unit.obstacles, *obstacles),
         containers=[each.name for each in found],
+        container_ids=sorted(own),
         restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
         maybe_own=[each.name for each in armed if each.engine == container_names.DOCKER or _podman_starts_them()],
         volumes=sorted({path for each in found for path in each.written}),

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
-import pwd
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -21,9 +21,10 @@ from agents.runner.systemd import parts
 from agents.services.units import inspection
 from agents.services.units.facts import Belongings, Place
 from agents.services.units.inspection import Properties
-from agents.services.units.rights import name_of
+from agents.services.units.rights import account_of, name_of
 from agents.services.units.settings import UnitSettings, hosted
 from agents.services.units.state_folders import MAX_PLACES, State
+from agents.services.units.writes import ledger
 from agents.storage.mirror import embedded_databases
 from agents.storage.mirror.scope import is_within
 
@@ -35,15 +36,19 @@ _GUARDED: Final = re.compile(r"is-active|crm_resource|crm resource (status|locat
 _OF_THE_NODE: Final = re.compile(r"(vigil|systemd-|logrotate\.|dbus\.)")
 
 
-def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = ()) -> Belongings:
-    """Inspect a unit. `followed`: the places that the cluster mirrors or mounts. `foreign`: those of other services."""
+def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), writes: str = "") -> Belongings:
+    """Inspect a unit. The other parameters are those of an `Order`."""
     unit, family = inspection.with_family(name) if has_systemd() else (None, ())
     if unit is None or not family:
         return Belongings()
     followed = list(map(unescape_path, followed))
     application = UnitSettings(unit, family, Notes(), lambda path: is_in(path, followed))
-    state, unit = State(application, followed, map(unescape_path, foreign)), inspection.with_udp(unit)
-    places = _described(state.places(), application, state)
+    written = ledger.of_units(writes, (name, unit.name))
+    state, unit = State(application, followed, map(unescape_path, foreign), written), inspection.with_udp(unit)
+    places = state.places()
+    users = sorted({*application.listed("User")} - _COMMON_USERS)
+    places += islice(state.owned(users, [each.path for each in places]), MAX_PLACES)
+    places = _described(places, application, state)
     places += _written_settings(application, state)
     own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
     own += [each for each in (application.folder,) if each.count("/") > 1]
@@ -121,16 +126,10 @@ class _Signs:
         self._paths = re.compile("|".join(rf"{re.escape(each)}(?![\w.-])" for each in paths) or "$^x")
         self._users = set(application.listed("User")) - _COMMON_USERS
         # People run unrelated things under their own account.
-        self._users -= {each.pw_name for each in map(_account, self._users) if each and each.pw_uid >= 1000}
+        self._users -= {each.pw_name for each in map(account_of, self._users) if each and each.pw_uid >= 1000}
 
     def fit(self, user: str, text: str) -> bool:
         return user in self._users or self._paths.search(text) is not None
-
-
-def _account(name: str) -> pwd.struct_passwd | None:
-    with suppress(KeyError):
-        return pwd.getpwnam(name)
-    return None
 
 
 def _companions(application: UnitSettings, signs: _Signs) -> Iterator[str]:

@@ -30,6 +30,8 @@ class Order:
     """For the step `discover`: the places that the cluster mirrors or mounts."""
     foreign: Sequence[str] = ()
     """Those of them that other services have. A link in them is not the unit's."""
+    writes: str = ""
+    """The ledger of the member's observer (`agents.services.units.writes`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +85,7 @@ class Unit:
     """The folders and files that its containers may write."""
     forwarded: Sequence[tuple[str, int]] = ()
     """Those of `listens` that its containers publish."""
+    container_ids: Sequence[str] = ()
     maybe_own: Sequence[str] = ()
     """Other containers that start at boot, if it starts some whose names its commands do not tell."""
 
@@ -143,6 +146,8 @@ class Place:
     is_file: bool = False
     chosen_by: Sequence[str] = ()
     """The users whose link, settings or open file has led to it. None of them is root."""
+    observed: bool = False
+    """Whether the unit was seen to write a file that is still there."""
 
 
 @dataclass(frozen=True, slots=True)

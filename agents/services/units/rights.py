@@ -94,6 +94,12 @@ def name_of(user: int) -> str:
     return str(user)
 
 
+def account_of(name: str) -> pwd.struct_passwd | None:
+    with suppress(KeyError):
+        return pwd.getpwnam(name)
+    return None
+
+
 def _groups_of(user: int) -> list[int]:
     with suppress(KeyError):
         account = pwd.getpwuid(user)

@@ -1,14 +1,14 @@
 """Finds the places in which an application keeps state that does not follow it.
 
-Theory of operation. A place is firm if it is meant for state: the unit declares it, the package has it below /var/lib,
-a process has a file there open for writing, or a link in other state leads there.
-One file with data makes it a finding.
+Theory of operation. A place is firm if the unit was seen to write there (`agents.services.units.writes`), or has a
+file there open for writing. It is also firm if it is meant for state: the unit declares it, the package has it below
+/var/lib, or a link in other state leads there. One file with data makes it a finding.
 
 Other places are only named, by the unit or in its settings. They may have code that is deployed to each node. So
 they count only if a file there has changed while the unit ran, and the nodes then have different files. A named file
 never counts without what the application keeps beside it, such as a journal.
 
-The application itself chooses some places: by a link, in settings that it may change, or by opening a file. These
+The application itself chooses some places: by a link, in settings that it may change, or by writing a file. These
 count only if its user may write there (`agents.services.units.rights`).
 
 Logs, locks, caches and what is in memory or on shared storage are no state.
@@ -24,44 +24,37 @@ import socket
 import stat
 import time
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from itertools import islice
 from pathlib import Path
 from typing import Final
 
 from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.replaced_programs import processes_in
-from agents.checks.settings import OWN_COPY, digest_of
+from agents.checks.settings import digest_of
+from agents.services.units import dispensable
+from agents.services.units.dispensable import LOGS, is_scratch_name
 from agents.services.units.facts import Place
-from agents.services.units.rights import Rights, name_of
+from agents.services.units.rights import Rights, account_of, name_of
 from agents.services.units.settings import UnitSettings
+from agents.services.units.writes.ledger import UNKNOWN_USER, Written
+from agents.services.units.writes.places import OF_MANY, place_of, widest_first
 from agents.storage.mirror import embedded_databases, mounts
-from agents.storage.mirror.scope import NEVER_COPIED, Scope, is_within, parent_of
+from agents.storage.mirror.scope import Scope, is_within, parent_of
 
 MAX_PLACES: Final = 30
 MAX_ENTRIES: Final = 2000
 """So many entries of one place are looked at, the upper ones first."""
 SMALL_BYTES, MAX_READ = 4096, 50
 """A counter keeps its size. So the content of some small files counts, too."""
-_VOLATILE: Final = re.compile(r"/(tmp|var/(tmp|log|cache|run|lock|crash|backups|lib/(systemd|sss|dpkg|ucf)))(/|$)")
 _PROGRAMS: Final = re.compile(r"/(etc|usr(?!/local/(var|www))|s?bin|lib\w*|snap)(/|$)|.*/s?bin$")
-_OF_MANY: Final = re.compile(
-    r"/(srv|opt|mnt|media|root|home(/[^/]+)?|usr(/local|/share)?|var(/(lib|spool|local|opt|www|lib/(misc|private)))?)?"
-)
-"""These folders are not those of one application."""
-_OF_ONE: Final = re.compile(r"/var/(lib/private|lib|spool)/(?!misc/)[^/]+(?=/)")
-_SCRATCH: Final = re.compile(
-    r"(\.?(te?mp|caches?|logs?|run|locks?|pids?)|__pycache__|node_modules|\.?venv|\.git|nohup\.out|core(\.\d+)?"
-    r"|(?!\d+\.log$).*[._-](log|out|err)([.-][\d._-]+)?(\.(gz|xz|bz2|zst|old))?|log[._-].*"
-    r"|.*[._-](pid|lock|lck|tmp|swp|pyc|sock)|.*~"
-    rf"|.*{OWN_COPY}.*)",
-    re.IGNORECASE,
-)
-"""Names of files and folders. LevelDB and Kafka keep their data in logs with a number as name."""
+_OF_ACCOUNTS: Final = ("/srv", "/var/lib", "/var/log", "/var/spool")
+_OF_PEOPLE: Final = (".ssh", ".bash_history", ".zsh_history")
+"""A person works in a home that has one of these, so a change there says nothing about a unit."""
 _NO_LOCAL_DISK: Final = re.compile(r"nfs4?|cifs|smb3|gfs2|ocfs2|ceph|virtiofs|9p|autofs|fuse\..*|tmpfs|ramfs|squashfs")
 
 
@@ -69,10 +62,18 @@ class State:
     """One look at an application.
 
     `followed`: the places that the cluster mirrors or mounts. `foreign`: those of them that other services have.
+    `written`: what the observer has noted.
     """
 
-    def __init__(self, application: UnitSettings, followed: Iterable[str], foreign: Iterable[str] = ()) -> None:
+    def __init__(
+        self,
+        application: UnitSettings,
+        followed: Iterable[str],
+        foreign: Iterable[str] = (),
+        written: Written | None = None,
+    ) -> None:
         self._application, self._followed = application, list(followed)
+        self._written = written or Written()
         self._own_followed = {*self._followed} - {*foreign}
         self._mounts = mounts.mounted()
         self._own = (*application.row.own.split(), *application.made("CacheDirectory", "LogsDirectory"))
@@ -98,6 +99,45 @@ class State:
         places = list(islice(counted, MAX_PLACES + 1))
         self.has_more = len(places) > MAX_PLACES
         return places[:MAX_PLACES]
+
+    def harmless(self) -> tuple[list[str], list[str]]:
+        """Return the places of written files that follow, and those that are dispensable."""
+        noted = (each for each in self._written.files if each not in self._observed and _size(each))
+        paths = (*self._written.harmless, *noted, *islice(self._open, MAX_ENTRIES))
+        follow = sorted({top for each in paths for top in self._followed if is_within(each, top)})
+        others = (each for each in paths if not _is_in(each, follow) and self._is_dispensable(each))
+        return follow[:MAX_PLACES], sorted({dispensable.top_of(each) or each for each in others})[:MAX_PLACES]
+
+    def owned(self, users: Iterable[str], known: Collection[str]) -> Iterator[Place]:
+        """Yield the other folders of these users in which files have changed while the unit ran.
+
+        They stand in for an observation before the unit is in the cluster.
+        """
+        for account in filter(None, map(account_of, users)):
+            home = account.pw_dir
+            is_unused = self._is_data(home) and not any(os.path.lexists(f"{home}/{each}") for each in _OF_PEOPLE)
+            tops = {*_OF_ACCOUNTS, *([home] if is_unused else ())}
+            for path in sorted(each.path for top in tops for each in _entries(top)):
+                is_new = not any(is_within(each, path) or is_within(path, each) for each in known)
+                if is_new and self._is_data(path) and _owner(path) == account.pw_uid and self._has_new_data(path):
+                    why = f"it belongs to {account.pw_name}, and has changed"
+                    yield Place(path, why, written=True, writable=True, chosen_by=[account.pw_name])
+
+    def _has_new_data(self, folder: str) -> bool:
+        is_plain = os.path.realpath(folder) == folder and os.path.isdir(folder) and not self._has_code(folder)
+        if not is_plain or is_scratch_name(os.path.basename(folder)) or self._application.follows(folder):
+            return False
+        files = (found for name, found in self._files(folder, ()) if not dispensable.top_of(name))
+        return any(each.st_size and each.st_mtime > self._started_s for each in files)
+
+    @property
+    def running_s(self) -> int:
+        """The time since the unit's start, or 0. A timer runs without a process."""
+        return int(time.time() - self._activated_s) if self._application.unit.running else 0
+
+    @property
+    def processes(self) -> Sequence[str]:
+        return self._pids
 
     def writers(self) -> dict[str, list[str]]:
         """Return who may write in each followed place that exists: its owner, and the unit's users."""
@@ -196,6 +236,7 @@ class State:
         volumes = (each for each in application.unit.volumes if _is_volume(each) and self._is_data(each))
         found |= dict.fromkeys(volumes, "a container has it as a volume")
         found |= {path: why for path, why in self._in_use() if path not in found}
+        found |= dict(self._seen_written(found))
         for link in (
             one
             for each in sorted({*islice(_outermost(found), MAX_PLACES), *self._own_followed})
@@ -215,16 +256,49 @@ class State:
         for path, user in self._open.items():
             if count >= MAX_ENTRIES:  # Only `MAX_PLACES` of them are told.
                 return
-            if _is_below(path, done) or self._is_scratch(path) or self._application.follows(path):
+            if _is_below(path, done) or self._is_dispensable(path) or self._application.follows(path):
                 continue
             folder, count = parent_of(path), count + 1
-            own = (each for each in (_place_of(path), folder) if not user or self._rights.may_change(user, each))
-            place = path if _place_of(path) == path else next(own, path)
+            own = (each for each in (place_of(path), folder) if not user or self._rights.may_change(user, each))
+            place = path if place_of(path) == path else next(own, path)
             if place != path:
                 done.add(place)
             if place == path or place not in self._chosen:
                 self._note(place, {user} - {0})
                 yield place, f"{os.path.basename(path)} is open for writing"
+
+    def _seen_written(self, known: Collection[str]) -> Iterator[tuple[str, str]]:
+        """Yield the places of the observed files. As for open files, a user's right to a file is none to its folder."""
+        done, settings = set(known), self._application.package.settings
+        for file, user in self._observed.items():
+            if _is_in(file, done):
+                continue
+            users = self._rights.writers(file, self.accounts) if user == UNKNOWN_USER else sorted({user} - {0})
+            folders = widest_first(file, settings, partial(self._is_folder_of, user))
+            local = (each for each in folders if self._is_data(each))
+            # If nobody knows who has written the file, it counts alone.
+            place = next((each for each in local if user == 0 or self._rights.writers(each, users)), file)
+            done.add(place)
+            self._note(place, users)
+            yield place, f"{self._application.stem} has written {os.path.basename(file)}"
+
+    def _is_folder_of(self, user: int, folder: str) -> bool:
+        """Return whether a folder seems to have only data of a user. Root owns all kinds of folders."""
+        if user == 0 or _owner(folder) != user or self._has_code(folder):
+            return False
+        has_scripts = any(each.name.endswith(SCRIPTS) for each in _entries(folder))
+        return not has_scripts and not any(is_within(each, folder) for each in self._followed)
+
+    @cached_property
+    def _observed(self) -> dict[str, int]:
+        """The noted files that have data now, and do not follow. A link may have replaced a folder on the way."""
+        return {
+            file: user
+            for file, user in sorted(self._written.files.items())
+            if not (self._is_dispensable(file) or self._application.follows(file))
+            and os.path.realpath(file) == file
+            and _size(file)
+        }
 
     def _links_in(self, place: str) -> Iterator[str]:
         """Yield the links of a place. A mirror or a volume carries them without their targets."""
@@ -233,7 +307,7 @@ class State:
             entries = _entries(waiting.popleft())
             seen += len(entries)
             for entry in (each for each in entries if not each.is_file(follow_symlinks=False)):
-                if _is_scratch_name(entry.name) or entry.path in self._mounts:
+                if is_scratch_name(entry.name) or entry.path in self._mounts:
                     continue
                 if entry.is_symlink():
                     yield entry.path
@@ -284,7 +358,7 @@ class State:
         """Return a named folder, or a named file with what belongs to it."""
         if not os.path.isfile(path):
             return [path] if os.path.isdir(path) else []
-        if self._rights.changers(parent_of(path)) and not self._has_code(place := _place_of(path)) and place != path:
+        if self._rights.changers(parent_of(path)) and not self._has_code(place := place_of(path)) and place != path:
             return [place if self._rights.changers(place) else parent_of(path)]
         beside = (each.path for each in _entries(parent_of(path)) if each.path.startswith((f"{path}.", f"{path}-")))
         return [path, *(each for each, choosers in self._possible(beside) if os.path.isfile(each) and not choosers)]
@@ -292,7 +366,7 @@ class State:
     def _possible(self, paths: Iterable[str]) -> Iterator[tuple[str, set[int]]]:
         """Yield the real names of those paths that can have the state of one application, and who has chosen them."""
         for path, choosers in (self._rights.resolve(each) for each in paths if self._is_data(each)):
-            is_place = self._is_data(path) and not (_PROGRAMS.match(path) or _OF_MANY.fullmatch(path))
+            is_place = self._is_data(path) and not (_PROGRAMS.match(path) or OF_MANY.fullmatch(path))
             if is_place and not self._is_scratch(path) and not self._is_code(path):
                 yield path, choosers
 
@@ -307,13 +381,15 @@ class State:
             yield path
             return
         for entry in _entries(path)[:MAX_PLACES]:
-            if not entry.is_symlink() and not _SCRATCH.fullmatch(entry.name):
+            if not entry.is_symlink() and not is_scratch_name(entry.name):
                 yield from self._parts(entry.path)
 
     def _looked_at(self, path: str, why: str, *, is_firm: bool, beside: Iterable[str]) -> Place:
         files = self._files(path, () if is_firm else tuple(beside))
         if is_firm:
-            return Place(path, why, firm=True, written=any(found.st_size for _, found in files))
+            observed = any(is_within(each, path) for each in self._observed)
+            written = observed or any(found.st_size for _, found in files)
+            return Place(path, why, firm=True, written=written, observed=observed)
         listed = dict(files)
         changed = any(each.st_size and each.st_mtime > self._started_s for each in listed.values())
         sizes = sorted((name, each.st_size) for name, each in listed.items())
@@ -338,7 +414,7 @@ class State:
             with suppress(OSError):
                 found = os.lstat(path)
                 if stat.S_ISDIR(found.st_mode) and len(waiting) < MAX_ENTRIES:
-                    waiting += (each.path for each in _entries(path) if not _is_scratch_name(each.name))
+                    waiting += (each.path for each in _entries(path) if not is_scratch_name(each.name))
                 elif stat.S_ISREG(found.st_mode) and not (path in shipped or self._is_code(path) or self._is_log(path)):
                     yield path, found
 
@@ -348,7 +424,7 @@ class State:
         while point != "/" and point not in self._mounts:
             point = parent_of(point)
         is_local = point == "/" or not _NO_LOCAL_DISK.fullmatch(self._mounts[point])
-        is_own = _VOLATILE.match(path) or any(is_within(path, each) for each in self._own)
+        is_own = dispensable.VOLATILE.match(path) or any(is_within(path, each) for each in self._own)
         return is_local and not is_own and not Scope((path,)).mistakes()
 
     def _is_data_file(self, path: str) -> bool:
@@ -366,17 +442,28 @@ class State:
         )
 
     def _is_scratch(self, path: str) -> bool:
-        return any(map(_is_scratch_name, path.split("/")[2:])) or self._is_log(path)
+        return any(map(is_scratch_name, path.split("/")[2:])) or self._is_log(path)
+
+    def _is_dispensable(self, file: str) -> bool:
+        """Judge a file that the unit really writes. Unlike a path that is only named, it can be data in /var/log."""
+        return bool(dispensable.top_of(file)) or self._is_log(file) or not self._is_data_file(file)
 
     def _is_log(self, path: str) -> bool:
         stem = re.sub(r"[.-][\d-]+(\.\w+)?$", "", path)  # A rotated log has a number or a date.
         named = self._application.settings.logs | self._output
-        return bool({path, stem, parent_of(path)} & named) or any(fnmatchcase(stem, each) for each in _rotated())
+        if {path, stem, parent_of(path)} & named:
+            return True
+        # Files with a date are no rotations of a log that does not exist.
+        return any(fnmatchcase(stem, each) for each in _rotated()) and (stem == path or os.path.lexists(stem))
 
     @cached_property
     def _started_s(self) -> float:
+        return self._activated_s if self._pids else float("inf")
+
+    @cached_property
+    def _activated_s(self) -> float:
         started_us = int(self._application.family[0].get("InactiveExitTimestampMonotonic") or 0)
-        return time.time() - time.monotonic() + started_us / 1e6 if self._pids else float("inf")
+        return time.time() - time.monotonic() + started_us / 1e6
 
     @cached_property
     def _pids(self) -> list[str]:
@@ -402,23 +489,16 @@ class State:
 
 def _is_volume(path: str) -> bool:
     """Return whether a container's mount is meant for state. People also mount settings without `:ro`."""
-    is_other = _PROGRAMS.match(path) or _OF_MANY.fullmatch(path) or path.endswith((*SCRIPTS, *SETTINGS))
-    return not is_other and not _is_scratch_name(os.path.basename(path))
-
-
-def _is_scratch_name(name: str) -> bool:
-    return name in NEVER_COPIED or _SCRATCH.fullmatch(name) is not None
-
-
-def _place_of(file: str) -> str:
-    """Return the folder to which a file of data belongs. A store has further files beside it."""
-    if found := _OF_ONE.match(file):
-        return found[0]
-    return file if _OF_MANY.fullmatch(parent_of(file)) or file.startswith("/etc/") else parent_of(file)
+    is_other = _PROGRAMS.match(path) or OF_MANY.fullmatch(path) or path.endswith((*SCRIPTS, *SETTINGS))
+    return not is_other and not path.startswith(LOGS) and not is_scratch_name(os.path.basename(path))
 
 
 def _outermost(places: Mapping[str, str]) -> dict[str, str]:
     return {path: why for path, why in places.items() if not _is_below(path, places)}
+
+
+def _is_in(path: str, places: Collection[str]) -> bool:
+    return path in places or _is_below(path, places)
 
 
 def _is_below(path: str, places: Collection[str]) -> bool:
@@ -436,7 +516,7 @@ def _expanded(pattern: str) -> Iterator[str]:
     for line in Path("/etc/passwd").read_text("utf-8", "replace").splitlines():  # A directory server may be slow.
         home = "".join(line.split(":")[5:6])
         if home.startswith("/") and os.path.isdir(path := home + pattern[1:]):
-            yield path if _OF_MANY.fullmatch(parent_of(home)) else parent_of(home)
+            yield path if OF_MANY.fullmatch(parent_of(home)) else parent_of(home)
 
 
 def _entries(folder: str) -> list[os.DirEntry[str]]:
@@ -458,6 +538,12 @@ def _head(path: str) -> bytes:
     return b""
 
 
+def _size(file: str) -> int:
+    with suppress(OSError):
+        return found.st_size if stat.S_ISREG((found := os.lstat(file)).st_mode) else 0
+    return 0
+
+
 def _owner(path: str) -> int:
     with suppress(OSError):
         return os.lstat(path).st_uid
@@ -466,10 +552,14 @@ def _owner(path: str) -> int:
 
 @cache
 def _rotated() -> list[str]:
-    """Return the patterns of the logs that logrotate knows outside /var/log."""
+    """Return the patterns of the logs that logrotate knows."""
     found = []
     for entry in _entries("/etc/logrotate.d"):
         with suppress(OSError):
             text = re.sub(r"(?s)\{.*?\n\s*\}|#[^\n]*", " ", Path(entry.path).read_text("utf-8", "replace"))
-            found += [each for each in text.replace('"', " ").split() if each[0] == "/" and not _VOLATILE.match(each)]
+            found += [
+                each
+                for each in text.replace('"', " ").split()
+                if each[0] == "/" and not dispensable.VOLATILE.match(each)
+            ]
     return found

@@ -22,6 +22,10 @@ class Kind(StrEnum):
     """A standby is promoted although it lacks data."""
     DATA_BY_CLEANUP = "data-by-cleanup"
     """The same after a clean-up. Agents and timers clean up unattended, and cannot answer a refusal."""
+    LEFT_BEHIND = "left-behind"
+    """A service moves without data that it has written."""
+    LEFT_AT_SHUTDOWN = "left-at-shutdown"
+    """The same because its node shuts down, which nothing may hold up."""
     LONG_WRITE = "long-write"
     """A switchover ends a write that has been open for long, and its work is rolled back."""
     QUORUM = "quorum"
@@ -127,6 +131,8 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     Kind.TWO_WRITERS:     (_A,   _R,   _R,   _R,   _R,    _R),
     Kind.DATA:            (_A,   _R,   _A,   _R,   _A,    _R),
     Kind.DATA_BY_CLEANUP: (_A,   _W,   _A,   _,    _A,    _R),
+    Kind.LEFT_BEHIND:     (_A,   _W,   _A,   _,    _A,    _W),
+    Kind.LEFT_AT_SHUTDOWN: (_W,  _W,   _,    _,    _W,    _W),
     Kind.LONG_WRITE:      (_A,   _R,   _A,   _,    _A,    _R),
     Kind.QUORUM:          (_A,   _R,   _A,   _,    _W,    _R),
     Kind.STRANDED:        (_A,   _R,   _A,   _,    _W,    _R),

@@ -21,6 +21,8 @@ from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser, Result
 from crm.health.checks.results import Results
 from crm.health.row import Health
+from crm.health.status.conditions import age_text
+from crm.health.status.left_behind import Writes
 from crm.health.status.services import health, pieces, services
 from crm.policy import needs
 from crm.policy.related import related
@@ -67,7 +69,9 @@ def parts(
 ) -> tuple[Health, Parts]:
     """Return the health for the headline, and the parts. A service that only runs gets no green tick."""
     view, whole, status = html.parts("service.parts.html"), service.whole, service.status
-    service = replace(service, barring=tuple(_barring(target, cib, service)))
+    writes = _writes_of(target, cib, service)
+    unobserved = " ".join(filter(None, map(writes.doubt, service.places))) if writes else ""
+    service = replace(service, barring=tuple(_barring(target, cib, service)), unobserved=unobserved)
     answers = service_summary.answers(service, _deaths(target, cib, relied_on(service, cib)))
     how = Health.UNKNOWN if service.is_hidden else health(whole)
     verdicts = {each.health for each in answers}
@@ -80,6 +84,7 @@ def parts(
     return how, {
         "answers": view.answers(whole.id, *answers, spares, snapshot.may_change_all and _can_move(service)),
         "facts": view.facts(list(_facts(snapshot, cib, service)), [(each, health(each)) for each in service.needs]),
+        "writes": view.writes(_written(writes), _observation(writes, service)) if writes else view.writes((), ""),
         "checks": view.checks(service.checks),
         "findings": view.findings(service.findings, may),
         "journal": view.journal(whole.id, journal.read(target, whole.id, node, JOURNAL_LINES), status.nodes),
@@ -100,6 +105,33 @@ def _barring(target: Target, cib: _Element, service: Service) -> Iterator[str]:
         for each in Results(state_in(cib), target.call("status")).with_accepted():
             if each.is_accepted and each.bars_takeover and each.check.subject in own:
                 yield f"Accepted as a condition: {each.check.node} cannot take over, because {each.obstacle.cause}."
+
+
+def _writes_of(target: Target, cib: _Element, service: Service) -> Writes | None:
+    if service.is_hidden or cib.find("configuration/resources//*[@class='systemd']") is None:
+        return None
+    return Writes(state_in(cib), target.call("status"), service_summary.names_in([service.whole]))
+
+
+def _written(writes: Writes) -> list[tuple[Health, str, str]]:
+    """Return the colour, the path and the state of each written place, the worst first."""
+    found = {
+        each.path: (Health.OFF, "accepted as dispensable")
+        if each.is_accepted
+        else (Health.WARNING, f"stays on {' and '.join(each.nodes)}")
+        for each in sorted(writes.places, key=lambda each: each.is_accepted)
+    }
+    for path in sorted({path for each in writes.results.values() for path in each.follows} - found.keys()):
+        found[path] = Health.GOOD, "follows the service"
+    for path in sorted({path for each in writes.results.values() for path in each.dispensable} - found.keys()):
+        found[path] = Health.OFF, "dispensable"
+    return [(how, path, text) for path, (how, text) in found.items()]
+
+
+def _observation(writes: Writes, service: Service) -> str:
+    times = ((node, writes.observed_s(node)) for node in service.places)
+    seen = " ".join(f"{node} has seen all its writes for {age_text(time_s)}." for node, time_s in times if time_s)
+    return service.unobserved or seen
 
 
 def _deaths(target: Target, cib: _Element, nodes: list[str]) -> list[Result] | None:

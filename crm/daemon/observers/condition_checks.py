@@ -21,12 +21,13 @@ from lxml import etree
 
 from agents.checks import disk_space, duplicate_address, notes, routes
 from agents.checks.check import Check, Result, Topic, stamps
-from agents.common.ipc.errors import BAD_REQUEST, ApiError
+from agents.common.ipc.errors import BAD_REQUEST, NOT_FOUND, TIMEOUT, ApiError
 from agents.common.known_agents import VOLUME
 from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner.environment import base_environment
 from agents.runner.paths import AgentPaths
 from agents.runner.process import run_process
+from agents.services.units.writes import ledger
 from crm.api.server import Call
 from crm.cib import xml
 from crm.cib.records import updates
@@ -37,6 +38,7 @@ from crm.daemon.base.tasks import Tasks
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.availability import Recorder
 from crm.daemon.observers.client_checks import ClientChecks
+from crm.daemon.observers.write_watch import WriteWatch, is_observed
 from crm.health.checks import required_checks
 from crm.health.checks.check_schedule import INSPECTED, RARE, URGENT, CheckSchedule, Entry
 from crm.health.checks.member_results import rows_of
@@ -49,12 +51,16 @@ POST_MS_PER_CHECK: Final = 8
 """Large clusters share their results less often, but at least once in each quick period."""
 PATIENCE_S: Final = 0.1
 """Time after which the next quick check begins beside one that has not ended."""
-_PROGRAMS: Final = {"agents.checks": INSPECTED, "crm.health.self_check": RARE}
+REFRESH_S: Final = 15.0
+"""Time for a check that a client waits for. It is below the limits of the console and of the network API."""
+_INSPECTIONS: Final = "agents.checks"
+_PROGRAMS: Final = {_INSPECTIONS: INSPECTED, "crm.health.self_check": RARE}
 _WITH_UPKEEP: Final = (Topic.HOLDER, Topic.UNIT, Topic.CONTAINER)
 """These also report what other managers do to the resource (`agents.runner.repair`)."""
 _VOLUME: Final = f"configuration/resources//primitive[@type='{VOLUME.name.rpartition(':')[2]}']"
 _POST: Final = "conditions.post"
 _REPEAT: Final = "checks.repeat"
+_REFRESH: Final = "checks.refresh"
 
 _log = logging.getLogger("vigil.conditions")
 
@@ -68,19 +74,30 @@ class ConditionChecks:
         self._rounds = CheckSchedule()
         self._clients = ClientChecks(node, availability)
         self._tasks = Tasks(lambda error: _log.error("internal error in the checks: %r", error, exc_info=error))
+        self._writes = WriteWatch(
+            node.settings.state_dir / ledger.FILE,
+            lambda: base_environment(node.executing.runner.paths),
+            self._tasks,
+            now_ms,
+            lambda unit: self._rounds.on_writes(unit, now_ms()),
+        )
         self._lanes: dict[str, asyncio.Task[None]] = {}
         self._basis: tuple[object, ...] = ()
         self._stamped_ms = self._shared_ms = 0
         self._has_news = False
+        self._listing, self._has_ended = asyncio.Lock(), asyncio.Event()
         node.peers.handler(_POST, self._on_post)
         node.peers.handler(_REPEAT, self._on_repeat)
         node.api.method(_REPEAT, self.repeat)
+        node.peers.handler(_REFRESH, self._on_refresh)
+        node.api.method(_REFRESH, self.refresh)
 
     def start(self) -> None:
         self._tasks.start(self._run())
 
     async def close(self) -> None:
         await self._tasks.cancel()
+        self._writes.close()
 
     def on_record(self, record: Mapping[str, Any]) -> None:
         acts = record["event"] in ("action", "action_result") and record["operation"] not in ("monitor", "notify")
@@ -108,6 +125,36 @@ class ConditionChecks:
         if entry := self._rounds.entries.get((params["kind"], "")):
             entry.due_ms = now_ms()
 
+    async def refresh(self, call: Call) -> dict[str, Any]:
+        """Let a member check some units now, and return when the status has the results."""
+        call.only("node", "resources")
+        name, params = call.need_text("node"), {"resources": call.need_text("resources").splitlines()}
+        if (member := next((each for each, known in self._members().items() if known == name), None)) is None:
+            raise ApiError(NOT_FOUND, f"{name} is no member")
+        try:
+            async with asyncio.timeout(REFRESH_S):
+                if name == self._me:
+                    rows = await self._on_refresh(params)
+                else:
+                    rows = await self._node.peers.call(member, _REFRESH, params)
+        except TimeoutError:
+            raise ApiError(TIMEOUT, f"a new check has taken more than {REFRESH_S:g} s") from None
+        self._node.conditions.post(name, rows, now_ms())
+        return {}
+
+    async def _on_refresh(self, params: dict[str, Any]) -> list[Any]:
+        keys = [(Topic.UNIT, each) for each in params["resources"]]
+
+        def entries() -> list[Entry]:
+            return [self._rounds.entries[each] for each in keys if each in self._rounds.entries]
+
+        await self._list()
+        while any(each.is_running for each in entries()):  # That check may have looked before the last writes.
+            self._has_ended.clear()
+            await self._has_ended.wait()
+        await asyncio.wait([self._tasks.start(self._perform(_INSPECTIONS, self._rounds.begin(entries(), now_ms())))])
+        return rows_of(self._rounds, now_ms())
+
     def _members(self) -> dict[int, str]:
         view = self._node.controller.view
         return {each.node_id: each.name for each in view.members if each.node_id in view.group} if view else {}
@@ -129,6 +176,10 @@ class ConditionChecks:
                         self._lanes[name] = self._tasks.start(work())
 
     async def _list(self) -> None:
+        async with self._listing:
+            await self._derive_checks()
+
+    async def _derive_checks(self) -> None:
         node, document = self._node, self._node.cib.document
         basis = document.get("admin_epoch"), document.get("epoch"), node.controller.view, node.controller.dc
         if basis == self._basis:
@@ -147,14 +198,18 @@ class ConditionChecks:
         self._rounds.use(checks, round_ms, now_ms())
         self._rounds.repeat_for(updates.occasion(node.cib.document), now_ms())
         self._clients.use(checks)
+        self._writes.use(checks)
 
     def _end(self, entry: Entry, result: Result | None) -> None:
         if result is not None and entry.check.kind in _WITH_UPKEEP:
             result = replace(
                 result, obstacles=(*result.obstacles, *self._node.executing.obstacles(entry.check.subject))
             )
+        if result is not None and is_observed(entry.check):
+            self._writes.on_writers(entry.check.given["unit"], result.writers)
         self._rounds.on_result(entry, result, now_ms())
         self._has_news = True
+        self._has_ended.set()
 
     # --- inspections -------------------------------------------------------------------------------------------------
 
@@ -172,21 +227,24 @@ class ConditionChecks:
                     entry.due_ms = now_ms()
 
     async def _inspect(self, module: str) -> None:
-        due = self._rounds.take(_PROGRAMS[module], now_ms())
+        await self._perform(module, self._rounds.take(_PROGRAMS[module], now_ms()))
+
+    async def _perform(self, module: str, due: Sequence[Entry]) -> None:
         for first in range(0, len(due), MAX_IN_A_PROCESS):
             entries = due[first : first + MAX_IN_A_PROCESS]
-            results = await self._results(module, [self._order(each.check) for each in entries])
+            observer = await self._writes.look() if any(is_observed(each.check) for each in entries) else {}
+            results = await self._results(module, [self._order(each.check, observer) for each in entries])
             for each in entries:
                 self._end(each, results.get(each.check.key))
             self._share()
 
-    def _order(self, check: Check) -> dict[str, Any]:
+    def _order(self, check: Check, observer: Mapping[str, Any]) -> dict[str, Any]:
         places, peers = self._availability.places(check.subject), {*self._members().values()} - {self._me}
         elsewhere = self._node.conditions.results(check.key, places & peers)
         listens = [place for each in elsewhere for place in each.listens]
         now = {"active": self._me in places, "peers": sorted(peers), "listens": listens}
         own = {"notes": str(self._node.settings.state_dir / notes.FOLDER), "round_s": self._rounds.round_ms // 1000}
-        return {**asdict(check), "given": {**check.given, **now, **own}}
+        return {**asdict(check), "given": {**check.given, **now, **own, **observer}}
 
     async def _results(self, module: str, orders: Sequence[object]) -> dict[tuple[str, ...], Result]:
         command, environment = (sys.executable, "-P", "-m", module), base_environment(self._node.executing.runner.paths)

@@ -27,7 +27,7 @@ from crm.admin.verbs.replicas import catching_up, data_loss
 from crm.admin.verbs.target import read
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
-from crm.forecast.review import departure, node_removal, problems, stays
+from crm.forecast.review import departure, left_behind, node_removal, problems, stays
 from crm.forecast.review import plan as planning
 from crm.forecast.review.plan import Plan, Step
 from crm.forecast.review.unmonitored import MAX_NAMED
@@ -121,6 +121,7 @@ class Review:
             *(Cost(Kind.NO_NODE, each) for each in (self.failing_moves if kinds & {Kind.NO_NODE} else ())),
             *(Cost(Kind.NO_MOVE, each) for each in (self.impossible_moves if Kind.NO_MOVE in kinds else ())),
             *(self._of_data if self.data_loss in kinds else ()),
+            *(self._of_written_data if self._left_behind in kinds else ()),
             *(self._of_last_standby if kinds & {Kind.STRANDED, Kind.OTHERS_DOWN} else ()),
             *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
         ]
@@ -242,6 +243,18 @@ class Review:
         plan = self._handover if data_loss.is_possible(self.before) else None
         texts = (data_loss.unprotected(self.before, self.after), data_loss.of(self.before, plan.steps if plan else ()))
         return tuple(Cost(self.data_loss, text) for text in texts) if self.data_loss else ()
+
+    @property
+    def _left_behind(self) -> Kind:
+        return Kind.LEFT_AT_SHUTDOWN if self.departure in (Departure.SHUTDOWN, Departure.POWER) else Kind.LEFT_BEHIND
+
+    @cached_property
+    def _of_written_data(self) -> tuple[Cost, ...]:
+        if self.cluster is None or self.before.find("configuration/resources//*[@class='systemd']") is None:
+            return ()
+        kind, steps = self._left_behind, self._handover.steps if self._handover else ()
+        texts = left_behind.of_steps(self.before, steps, self.cluster, fresh=kind is Kind.LEFT_BEHIND)
+        return tuple(Cost(kind, each) for each in texts)
 
     @cached_property
     def _of_last_standby(self) -> tuple[Cost, ...]:

@@ -7,7 +7,7 @@ a lasting fault costs little. A check without a result changes nothing: its last
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -107,12 +107,21 @@ class CheckSchedule:
             entry.is_spoiled = entry.is_running
             entry.due_ms = min(entry.due_ms, now_ms + self.quick_ms)
 
+    def on_writes(self, unit: str, now_ms: int) -> None:
+        """Note that a unit has written in a new place. One that keeps doing so is checked once in each quick period."""
+        for entry in (each for each in self.entries.values() if each.check.given.get("unit") == unit):
+            entry.due_ms = min(entry.due_ms, max(now_ms, entry.at_ms + self.quick_ms))
+
     def take(self, kinds: Collection[str], now_ms: int) -> list[Entry]:
         """Return the checks to begin, oldest first. Those that are due soon come along, and share the process."""
         waiting = [each for each in self.entries.values() if each.check.kind in kinds and not each.is_running]
         if not any(each.due_ms <= now_ms for each in waiting):
             return []
-        found = [each for each in waiting if each.due_ms <= now_ms + self.period_ms(each.check.kind) // 2]
+        soon = [each for each in waiting if each.due_ms <= now_ms + self.period_ms(each.check.kind) // 2]
+        return self.begin(soon, now_ms)
+
+    def begin(self, found: Sequence[Entry], now_ms: int) -> list[Entry]:
+        """Note that some checks begin, whether they are due or not. Return them, oldest first."""
         for each in found:
             each.is_running, each.is_spoiled, each.due_ms = True, False, now_ms + self.period_ms(each.check.kind)
             each.begun_for = self._occasion

@@ -16,6 +16,7 @@ from crm.health.checks.check_schedule import INSPECTED, CheckSchedule, Key
 Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
 _OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents", "chosen")
+_OF_WRITES: Final = ("follows", "dispensable", "observed_s")
 _OF_FIREWALLS: Final = ("forwarded", "own", "open_on")
 
 
@@ -31,6 +32,7 @@ def rows_of(rounds: CheckSchedule, now_ms: int) -> list[Row]:
             "obstacles": list(map(asdict, entry.result.obstacles)),
             **{name: getattr(entry.result, name) for name in ("shared", "files", "listens", "answered")},
             **{name: value for name in _OF_FIREWALLS if (value := getattr(entry.result, name))},
+            **{name: getattr(entry.result, name) for name in _OF_WRITES if entry.result.writers},
             **{
                 name: getattr(entry.result, name)
                 for name in _OF_APPLICATIONS

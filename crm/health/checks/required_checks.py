@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import shlex
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -77,7 +77,7 @@ class _Site:
         parts = [part for each in self.services.values() for part in each]
         claimed = (each for part in parts for each in part.claims)
         self._provided = sorted({form.format(each.value) for each in claimed for form in _PROVIDED.get(each.kind, ())})
-        self._mirrored = sorted({each for part in parts for each in part.claimed(Kind.MIRRORED_FOLDER)})
+        self._mirrored, self._mounted = _places(parts, Kind.MIRRORED_FOLDER), _places(parts, Kind.MOUNT_POINT)
         kinds = (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)
         self._followed = [(place, part.top) for part in parts for place in part.claimed(*kinds)]
         self._beside: dict[str, set[str]] = {name: set() for name in self.services}
@@ -123,7 +123,7 @@ class _Site:
         given: dict[str, object]
         if part.unit:
             given = {"unit": part.unit, "cloned": part.is_cloned, "timeouts_s": self._timeouts_s(part)}
-            places = {"provided": self._provided_for(part), "mirrored": self._mirrored}
+            places = {"provided": self._provided_for(part), "mirrored": self._mirrored, "mounted": self._mounted}
             places |= {"foreign": foreign} if (foreign := self.foreign_to([part.top])) else {}
             return Check(Topic.UNIT, part.id, given | places | self._test(part))
         if not part.is_original:
@@ -211,6 +211,10 @@ class _Site:
         group = self.services[part.top]
         roles = (self._settings.meta(each.element, "target-role").text for each in group[: group.index(part) + 1])
         return any((role or "").lower() == "stopped" for role in roles)
+
+
+def _places(parts: Iterable[_Part], kind: Kind) -> list[str]:
+    return sorted({each for part in parts for each in part.claimed(kind)})
 
 
 def _followers(document: _Element, top_of: dict[str, str]) -> set[tuple[str, str]]:

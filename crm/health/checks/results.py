@@ -76,6 +76,9 @@ class Results:
         self._results = {_checked(node, row): Result.of(row) for node, row in rows}
         self.checks = tuple(self._results)
 
+    def of(self, check: Checked) -> Result:
+        return self._results[check]
+
     def overdue(self) -> list[Checked]:
         return [each for each in self.checks if each.state == "unknown" and self._is_relied_on(each)]
 
@@ -185,7 +188,7 @@ class Results:
             return is_up and self.may_run(name, check.node) and not self._runs(name, check.node)
         if obstacle.code is Unmet.PORT_TAKEN:
             return not self._runs(name, check.node)
-        if obstacle.code in (Unmet.NOT_SHARED, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):
+        if obstacle.code in (Unmet.NOT_SHARED, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.UNOBSERVED):
             return sum(self.may_run(name, node.name) for node in self._state.nodes) > 1
         return not obstacle.about or self.may_run(name, obstacle.about)
 

@@ -31,7 +31,7 @@ def read(results: Results, others: Sequence[Finding] = ()) -> list[Finding]:
         if found.check.kind == Topic.ROOM:
             disks.setdefault((found.check.node, found.obstacle.path), []).append(found)
         elif found.check.subject:
-            findings.append(_accepted(_of_resource(found), [found]))
+            findings.append(_accepted(of_resource(found), [found]))
         elif found.check.kind == Topic.HOLDER:
             node, hint = found.check.node, _remedy(found.obstacle)
             text = _aged(f"On {node}, {found.obstacle.cause}", found.check)
@@ -73,7 +73,8 @@ def _accepted(finding: Finding, sources: Sequence[Found]) -> Finding:
     return finding.accept(_BY_META, _UNDO) if all(each.is_accepted for each in sources) else finding
 
 
-def _of_resource(found: Found) -> Finding:
+def of_resource(found: Found) -> Finding:
+    """Return the finding for an obstacle of a resource, whether it is accepted or not."""
     obstacle, name, node = found.obstacle, found.check.subject, found.check.node
     if obstacle.code is Unmet.NO_ANSWER:
         text = _aged(

@@ -154,7 +154,7 @@ def _cost(shell: Shell, node: str) -> str:
         return ""
     # The votes change with the list of nodes, so the daemon judges the quorum.
     found = review(Leave((node,)), DocumentTarget(shell.session.query_cib()))
-    return f"{changes.grave(found)} {changes.left_running(found)}".strip()
+    return f"{changes.grave(found)} {changes.left_on_node(found)}".strip()
 
 
 def _is_member(shell: Shell, node: str) -> bool:

@@ -285,7 +285,7 @@ class Worker:
             raise ShellError(f"{node} was not touched: {sentences(costs)}{way}")
         if not self._force and (failing := found.failing_moves):
             raise ShellError(f"{node} was not touched: its services would not start; --force accepts that", failing)
-        if staying := changes.left_running(found):
+        if staying := changes.left_on_node(found):
             self._shell.warn(staying)
         self._warn()
         self._shell.say(f"{node}: moving its services away")

@@ -190,7 +190,7 @@ def _ask_to_leave(shell: Shell, *, force: bool) -> bool:
     command = Leave((name,))
     found = fresh_review(command, shell.live, measure=not (force or shell.force), tell=shell.warn)
     changes.tell_steps(shell, found)
-    if staying := changes.left_running(found):
+    if staying := changes.left_on_node(found):
         shell.warn(staying)
     lost = changes.grave(found)
     if lost and not shell.sure(f"{lost} Stop {name} all the same?", force, cost=lost):

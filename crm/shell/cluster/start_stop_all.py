@@ -38,7 +38,7 @@ def stop(shell: Shell, *, force: bool) -> None:
     about = session.call("status")
     members = [str(each["name"]) for each in (about.get("view") or {}).get("members", ())]
     everybody = Leave(tuple(str(each["name"]) for each in about["nodes"]))
-    staying = changes.left_running(review(everybody, session))
+    staying = changes.left_on_node(review(everybody, session))
     question = f"Stop all {'other ' if staying else ''}services, and the cluster on {', '.join(members)}?"
     if not shell.sure(f"{staying} {question}".lstrip(), force, cost=staying):
         return

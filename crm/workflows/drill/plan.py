@@ -28,7 +28,9 @@ from crm.workflows.protect import problems as obstacles
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
 
-_COSTS: Final = frozenset((Kind.OTHERS, Kind.OTHERS_DOWN, Kind.STRANDED, Kind.NO_NODE, Kind.UNWATCHED))
+_COSTS: Final = frozenset(
+    (Kind.LEFT_BEHIND, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.STRANDED, Kind.NO_NODE, Kind.UNWATCHED)
+)
 NO_CRASH: Final = "A drill is a planned move. It proves neither the fencing nor a start after a crash:  crm rehearse"
 
 

@@ -32,7 +32,7 @@ from crm.policy.model import ClusterState, FailedOp
 from crm.policy.reasons.facts import without_stamps
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.related import related
-from crm.workflows.drill import lease, questions
+from crm.workflows.drill import lease, questions, written
 from crm.workflows.drill.drilled_service import refusal
 from crm.workflows.drill.lease import Lease
 from crm.workflows.drill.plan import Drill, behind, check_ready, not_allowed
@@ -329,7 +329,10 @@ class _Procedure:
         gaps = self._gaps(state)
         measured = [replace(each, gap_s=gaps.get(each.node)) for each in visits]
         back = back and replace(back, gap_s=gaps.get(back.node))
-        return Result(self._name, drill.home, place, (*measured, *drill.untried), back, tuple(unproven), interrupted)
+        visited = [each.node for each in visits if each.outcome is not Outcome.UNTRIED]
+        left_behind, unobserved = written.judge(self._target, self._subject, drill.home, visited)
+        tried, open_points = (*measured, *drill.untried), (*unproven, *unobserved)
+        return Result(self._name, drill.home, place, tried, back, open_points, interrupted, left_behind)
 
     def _unprotected(self) -> str:
         """Return sentences about the former primaries that do not follow yet."""

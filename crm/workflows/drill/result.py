@@ -50,6 +50,8 @@ class Result:
     back: Visit | None = None
     unproven: tuple[str, ...] = ()
     interrupted: bool = False
+    left_behind: tuple[str, ...] = ()
+    """Sentences about written data that have not followed, or that a node could not observe."""
 
     @property
     def good(self) -> bool:
@@ -63,6 +65,7 @@ class Result:
     def failures(self) -> list[str]:
         told = sorted(self._sentences(), key=lambda each: each[1] is not Outcome.FAILED)
         found = [text for text, outcome in told if outcome is not Outcome.SERVED]
+        found += self.left_behind
         if failed := [each.node for each in self.visits if each.outcome is Outcome.FAILED]:
             found.append(f"After the repair, try again:  crm drill {self.service} {' '.join(failed)}")
         if not self.place:

@@ -18,6 +18,7 @@ from crm.admin.verbs.target import read
 from crm.cib.settings import Reader
 from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser
+from crm.health.status.left_behind import Writes
 from crm.workflows.driver.plan import Report
 from crm.workflows.protect import nodes, ports, problems
 from crm.workflows.protect.data.resources import of_service
@@ -51,10 +52,11 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
         return Report((), (f"{', '.join(stopped)} does not run on {home}: {why}.",))
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
     asked = _from_outside(target, design, hosts, home) if design.ip else Report(())
+    writes = Writes(state, target.call("status"), service.members)
     remaining = (
         *asked.remaining,
         *in_faults(target, state, name),
-        *_remaining(state, design, service, found, hosts, home),
+        *_remaining(state, design, service, found, hosts, home, writes),
     )
     wrappers = (each for each in found.machines[home].units.values() if each.parts or each.containers)
     watched = (f"{each.name} is watched through {', '.join((*each.parts, *each.containers))}." for each in wrappers)
@@ -136,7 +138,7 @@ def unwatched(units: Sequence[Unit], again: str, *, checked: bool) -> Iterator[s
 
 
 def _remaining(
-    state: ClusterState, design: Design, service: Service, found: Survey, hosts: Survey, home: str
+    state: ClusterState, design: Design, service: Service, found: Survey, hosts: Survey, home: str, writes: Writes
 ) -> Iterator[str]:
     units = list(design.units)
     last = next((each for each in reversed(units) if each.endswith(".service")), units[-1])
@@ -149,7 +151,11 @@ def _remaining(
     yield from problems.hazards(found, units, units, design.ip)
     yield from problems.differences(hosts, units)
     yield from unwatched(list(found.machines[home].units.values()), again, checked=bool(design.checks))
-    if not service.others and mirror_of(state.cib, design.name) is None and not of_service(state.cib, design.name):
+    is_copied = service.others or mirror_of(state.cib, design.name) is not None or of_service(state.cib, design.name)
+    # Only an observation shows that a service is stateless.
+    if not is_copied and (writes.doubt(home) or writes.left):
         yield f"Files are not copied to the other nodes:  {again} --folder PATH"
+    if writes.doubt(home):
+        yield "Vigil has not yet observed all that it writes. Data that do not follow will show in:  crm status"
     if state.cib.find("configuration/alerts/alert") is None:
         yield "Nobody is told about a failure:  crm alert add URL"

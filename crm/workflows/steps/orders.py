@@ -55,6 +55,12 @@ def of_discovery(call: Call) -> Values:
     return _with_units(lists(call, "units", "followed", "foreign"))
 
 
+def discovery_job(order: Values, member: Member) -> Values:
+    from agents.services.units.writes import ledger
+
+    return {**order, "writes": str(member.state_dir / ledger.FILE)}
+
+
 def _with_units(order: Values) -> Values:
     from agents.common.formats.step_values import UNIT_NAME
 

@@ -52,7 +52,7 @@ class Step(NamedTuple):
 
 
 APPLICATION: Final = Program("agents.services.units", "application.step", orders.of_application)
-DISCOVERY: Final = Program("agents.services.units", "application.discovery", orders.of_discovery)
+DISCOVERY: Final = Program("agents.services.units", "application.discovery", orders.of_discovery, orders.discovery_job)
 GUEST: Final = Program("agents.services.guests", "guest.step", orders.of_guest, orders.guest_job)
 FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect", orders.of_folders)
 LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine", orders.of_ledger, orders.ledger_job)

@@ -51,6 +51,7 @@ def test_the_page_names_the_cause_of_a_broken_spare_and_a_drill_proves_the_repai
             f"n2 gets an answer from http://{site.lab.lab.service_address}"
         )
         expect(page.locator("#failover")).to_contain_text(re.compile(r"Yes.*n2 has never served it", re.S))
+        expect(page.locator("#writes")).to_contain_text("n1 has seen all its writes")
         expect(page.locator("#loss")).to_contain_text("Its last changes")
         expect(page.locator("#facts")).to_contain_text("/srv/www")
         expect(page.locator("#journal")).to_contain_text("Started nginx")

@@ -40,7 +40,7 @@ order needed Mandatory: dbs:promote shop:start
 ANSWERED = Checked("n2", "client", "ip", 3, "met", ("tcp://192.0.2.9:80",))
 
 
-def answers(more="", findings=(), rehearsed=True, **fields):
+def answers(more="", findings=(), rehearsed=True, unobserved="", **fields):
     made, now = Configuration(xml.empty()), int(time.time())
     made.apply(parse(SITE + more), Mode.CREATE)
     assumed.all_is_well(cib := made.root)
@@ -52,7 +52,7 @@ def answers(more="", findings=(), rehearsed=True, **fields):
     deaths = [
         each for each in results if each.faults[0].kind == "node" and each.faults[0].what in page.relied_on(shop, cib)
     ]
-    return service_summary.answers(shop, deaths)
+    return service_summary.answers(replace(shop, unobserved=unobserved), deaths)
 
 
 def warning(code, subject):
@@ -79,6 +79,13 @@ def test_clients_count_as_served_only_after_an_answer():
         ({"more": "location far mail rule -inf: #uname ne n3\norder first Mandatory: mail shop"}, "No"),
         ({"more": "property spare-check-interval=0"}, "Not known"),
         ({"rehearsed": False}, "Not known"),
+        ({"findings": [warning(Code.STATE_LEFT_BEHIND, "app")]}, "Not with all its data"),
+        ({"findings": [warning(Code.STATE_LEFT_BEHIND, "mail")]}, "Yes, as far as the checks show"),
+        (
+            {"findings": [warning(Code.STATE_LEFT_BEHIND, "app").accept("by root", "")]},
+            "Yes, as far as the checks show",
+        ),
+        ({"unobserved": "Vigil has not yet observed all that it writes on n1."}, "Not known"),
         ({"more": "rsc_defaults target-role=Stopped"}, "It does not serve now"),
     ],
 )

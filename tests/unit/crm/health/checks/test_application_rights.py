@@ -37,7 +37,7 @@ def link(path, target, owner=USER):
 def top(monkeypatch):
     """Return a disk that all users may enter. It has the application's folder `own`."""
     with tempfile.TemporaryDirectory(prefix="disk") as name:
-        monkeypatch.setattr(state_folders, "_VOLATILE", re.compile(f"(?!{name}/)"))
+        monkeypatch.setattr(state_folders.dispensable, "VOLATILE", re.compile(f"(?!{name}/)"))
         monkeypatch.setattr(state_folders.mounts, "mounted", dict)
         folder(folder(Path(name)) / "own", USER)
         yield Path(name)

@@ -31,7 +31,7 @@ def application(followed=(), name="shop.service", **properties):
 @pytest.fixture
 def look(tmp_path, monkeypatch):
     """Treat this process as the unit, and its temporary folder as a disk."""
-    monkeypatch.setattr(state_folders, "_VOLATILE", re.compile(f"(?!{tmp_path}/)"))
+    monkeypatch.setattr(state_folders.dispensable, "VOLATILE", re.compile(f"(?!{tmp_path}/)"))
     monkeypatch.setattr(state_folders.mounts, "mounted", lambda: {f"{tmp_path}/nas": "nfs4"})
     monkeypatch.setattr(state_folders.State, "_pids", [str(os.getpid())])
 

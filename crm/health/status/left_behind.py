@@ -1,0 +1,115 @@
+"""Says what the nodes know about the files that units write, for a move, a drill and the page of a service.
+
+It judges nothing anew. A place counts while it has a finding that nobody has accepted, because an acceptance is how a
+person declares a place dispensable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from agents.checks.check import Topic
+from agents.checks.problem import Unmet
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
+from crm.cib.records import acceptances
+from crm.cib.settings import Reader
+from crm.health.checks.results import Results
+from crm.health.status import conditions
+from crm.policy.model import ClusterState, Primitive
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
+
+ENOUGH_S: Final = 300
+"""An observation counts after this time, or after one round of the checks if that is shorter."""
+_STAY: Final = (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH)
+
+
+@dataclass(frozen=True, slots=True)
+class Left:
+    """A place that does not follow. `nodes` have data there. `remedy`: a command, or "" if there is none."""
+
+    resource: str
+    path: str
+    nodes: tuple[str, ...]
+    remedy: str
+    is_accepted: bool
+
+
+class Writes:
+    """`about`: the answer of the API's `status`. `names`: the primitives in question."""
+
+    def __init__(self, state: ClusterState, about: Mapping[str, Any], names: Collection[str]) -> None:
+        results, accepted = Results(state, about), acceptances.read(state.cib, state.now)
+        self._units = units_among(state, names)
+        self._enough_s = min((Reader.agreed(state.cib).option("spare-check-interval").ms or 0) // 1000, ENOUGH_S)
+        self.results = {
+            each: results.of(each) for each in results.checks if each.kind == Topic.UNIT and each.subject in self._units
+        }
+        self._found = [
+            (each, each.is_accepted or conditions.of_resource(each).id in accepted)
+            for each in (results.with_accepted() if self.results else ())
+            if each.check.subject in self._units and each.obstacle.code in (*_STAY, Unmet.UNOBSERVED)
+        ]
+
+    @property
+    def places(self) -> list[Left]:
+        return [
+            Left(each.check.subject, fault.path, self._nodes_with(fault.path, fault.node), fault.command, is_accepted)
+            for each, is_accepted in self._found
+            if (fault := each.obstacle).code in _STAY
+        ]
+
+    @property
+    def left(self) -> list[Left]:
+        return [each for each in self.places if not each.is_accepted]
+
+    def blind(self, nodes: Collection[str]) -> list[str]:
+        """Return a sentence for each of these nodes that cannot observe, unless a person has accepted that."""
+        found = (
+            each for each, is_accepted in self._found if each.obstacle.code is Unmet.UNOBSERVED and not is_accepted
+        )
+        causes = {each.check.node: each.obstacle.cause for each in found if each.check.node in nodes}
+        return [f"On {node}, {cause}." for node, cause in causes.items()]
+
+    def observed_s(self, node: str) -> int | None:
+        """Return for how long a node has seen all writes of all these units. None: it does not see them all."""
+        own = {each.subject: found for each, found in self.results.items() if each.node == node and each.has_result}
+        times = [own[name].observed_s if name in own else None for name in self._units]
+        return None if None in times else min((each or 0 for each in times), default=None)
+
+    def doubt(self, node: str) -> str:
+        """Return why a node's observation does not show yet that no data would stay behind, or ""."""
+        if (time_s := self.observed_s(node)) is None:
+            return f"Vigil has not yet observed all that it writes on {node}." if self._units else ""
+        if time_s >= self._enough_s:
+            return ""
+        return f"Vigil has observed its writes on {node} for only {conditions.age_text(time_s)}."
+
+    def _nodes_with(self, path: str, reporter: str) -> tuple[str, ...]:
+        nodes = (each.node for each, found in self.results.items() if path in found.written)
+        return tuple(sorted({*nodes, reporter} - {""}))
+
+
+def units_among(state: ClusterState, names: Collection[str]) -> list[str]:
+    """Return those primitives whose writes are observed. Each copy of a clone has its own state."""
+    leaves = (each for each in state.all_resources if isinstance(each, Primitive) and each.id in names)
+    return [
+        each.id for each in leaves if each.standard == "systemd" and each.outermost.xml.tag in ("primitive", "group")
+    ]
+
+
+def catch_up(target: Target, units: Collection[str], nodes: Iterable[str]) -> list[str]:
+    """Let nodes check some units now. Return a sentence for each node whose latest writes stay unknown."""
+    unknown = []
+    for node in nodes if units else ():
+        try:
+            target.call("checks.refresh", node=node, resources="\n".join(units))
+        except ApiError as error:
+            # A member of 0.5.0 cannot do it, and a user may lack the right. Its last round then counts.
+            if error.code == errors.TIMEOUT:
+                unknown.append(f"It is unknown what was written on {node} since its last check: {error.message}.")
+    return unknown

@@ -1,0 +1,41 @@
+"""Finds out what a drill has left on its nodes. A service that answers without its data has not passed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from crm.admin.verbs.resources import find_node, state_of
+from crm.health.status import left_behind
+from crm.health.status.left_behind import Left
+from crm.policy.reasons.words import listed
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
+    from crm.workflows.drill.drilled_service import DrilledService
+
+
+def judge(
+    target: Target, subject: DrilledService, home: str, spares: Sequence[str]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the sentences that fail the drill, and those about what it has not proven."""
+    state = state_of(target)
+    units = left_behind.units_among(state, [each.id for each in subject.leaves(state)])
+    if not (units and spares):
+        return (), ()
+    nodes = [each for each in (home, *spares) if find_node(state, each).online]
+    unknown = left_behind.catch_up(target, units, nodes)
+    writes = left_behind.Writes(state, target.call("status"), units)
+    failures = (*(_sentence(each, spares) for each in writes.left), *unknown, *writes.blind(nodes))
+    unobserved = [each for each in nodes if writes.observed_s(each) is None and not writes.blind([each])]
+    doubt = (
+        f"Vigil has not observed all that {subject.name} writes on {listed(unobserved)}. Data may have stayed there."
+    )
+    return failures, (doubt,) if unobserved else ()
+
+
+def _sentence(place: Left, spares: Sequence[str]) -> str:
+    text = f"The data in {place.path} have not followed {place.resource}."
+    if stranded := [each for each in place.nodes if each in spares]:
+        text += f" It has left files there on {listed(stranded)}."
+    return f"{text} To let them follow:  {place.remedy}" if place.remedy else f"{text} See:  crm status"
