@@ -88,6 +88,7 @@ test-console test-databases test-folders test-sites test-packages test-recipes t
 
 test-applications: setup ## ten real applications; ONLY=gitea,samba chooses among them
 	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/integration/applications/test_applications.py
+	$(if $(ONLY),,$(PYTEST) -q tests/integration/applications/test_written_data.py)
 	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/storage/test_data_applications.py
 
 test-labs: setup undisturbed ## the tests with machines that no other suite has

@@ -19,8 +19,11 @@ _TIMERS = Timers(keepalive_ms=1000, warntime_ms=4000, deadtime_ms=6000, initdead
 
 
 @contextmanager
-def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
-    """Yield a cluster with fencing. The applications run on n1, under systemd alone."""
+def installed(applications: Sequence[Application], *, by_the_page: bool = True) -> Iterator[Hosts]:
+    """Yield a cluster with fencing. The applications run on n1, under systemd alone.
+
+    Without `by_the_page`, the manual has no commands for an application, and its name is that of its unit.
+    """
     with make_labs() as make:
         made = make("apps", systemd=True, forgetting_disks=True, timers=_TIMERS, kind=Hosts)
         assert isinstance(made, Hosts)
@@ -28,7 +31,7 @@ def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
         download(applications, lab.shared)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", lab.shared / "key"], check=True)
         with ThreadPoolExecutor() as threads:
-            list(threads.map(lambda node: _install(made, node, applications), lab.nodes))
+            list(threads.map(lambda node: _install(made, node, applications, by_the_page), lab.nodes))
         for user in (each.user for each in applications if each.user):
             assert made.sh("n1", f"id -u {user}") != made.sh("n2", f"id -u {user}")
         made.wait_formed()
@@ -40,11 +43,13 @@ def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
         yield made
 
 
-def _install(hosts: Hosts, node: str, applications: Sequence[Application]) -> None:
+def _install(hosts: Hosts, node: str, applications: Sequence[Application], by_the_page: bool) -> None:
     hosts.sh(node, f"{settings('node')}\n{settings('ssh')}\n{installation(applications, hosts.lab.shared)}")
     for each in applications:
-        hosts.sh(node, f"{settings(each.service)}\n{page.commands(each.name, page.When.EACH_NODE)}")
+        printed = page.commands(each.name, page.When.EACH_NODE) if by_the_page else ""
+        hosts.sh(node, f"{settings(each.service if by_the_page else each.name)}\n{printed}")
     hosts.sh(node, "rm /usr/sbin/policy-rc.d; systemctl daemon-reload")
     if node == "n1":
-        hosts.sh(node, f"systemctl start {' '.join(unit for each in applications for unit in each.units)}")
+        units = (unit for each in applications for unit in (each.units if by_the_page else [each.name]))
+        hosts.sh(node, f"systemctl start {' '.join(units)}")
     hosts.sh(node, "sync -f /etc")
