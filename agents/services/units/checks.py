@@ -65,13 +65,14 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     )
     later = (*MADE_AT_START, *provided, *application.made(), *application.package.state)
     comes_later = None if found.running else partial(is_in, places=later)
+    observer = check.given.get("observer", {})
+    noted = ledger.of_units(observer.get("ledger", ""), [check.given["unit"]])
+    state = State(application, followed, map(unescape_path, check.given.get("foreign", ())), noted)
+    application.settings.add(state.linked_settings())
     result = config_test.judged(check, notes, application.settings, application.test, comes_later)
     result = _with_replaced(result, application)
     if check.given["cloned"]:  # Each copy has its own state.
         return result
-    observer = check.given.get("observer", {})
-    noted = ledger.of_units(observer.get("ledger", ""), [check.given["unit"]])
-    state = State(application, followed, map(unescape_path, check.given.get("foreign", ())), noted)
     places = state.places()
     if observer and not is_opaque:
         result = _with_observation(result, observer, state, application)

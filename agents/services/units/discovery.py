@@ -45,6 +45,7 @@ def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), 
     application = UnitSettings(unit, family, Notes(), lambda path: is_in(path, followed))
     written = ledger.of_units(writes, (name, unit.name))
     state, unit = State(application, followed, map(unescape_path, foreign), written), inspection.with_udp(unit)
+    application.settings.add(state.linked_settings())
     places = state.places()
     users = sorted({*application.listed("User")} - _COMMON_USERS)
     places += islice(state.owned(users, [each.path for each in places]), MAX_PLACES)

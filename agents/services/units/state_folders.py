@@ -79,6 +79,7 @@ class State:
         self._own = (*application.row.own.split(), *application.made("CacheDirectory", "LogsDirectory"))
         self._output: set[str] = set()
         self._data_folders: dict[str, bool] = {}
+        self._links: dict[str, list[str]] = {}
         self._chosen: dict[str, set[int]] = {}
         """The users who have chosen a place; none if root has named it, too."""
         self.refused: dict[str, Place] = {}
@@ -99,6 +100,21 @@ class State:
         places = list(islice(counted, MAX_PLACES + 1))
         self.has_more = len(places) > MAX_PLACES
         return places[:MAX_PLACES]
+
+    def linked_settings(self) -> list[str]:
+        """Return the files in /etc to which links in the application's folders lead.
+
+        Vigil reads them as root. So a link that a user has chosen counts only if that user may write the file.
+        """
+        links = (link for place in sorted(self._own_followed) for link in self._links_in(place))
+        targets = (self._rights.resolve(each) for each in links if _target(each).startswith("/etc/"))
+        return [
+            path
+            for path, choosers in targets
+            if path.startswith("/etc/")
+            and os.path.isfile(path)
+            and (not choosers or self._rights.writers(path, choosers))
+        ]
 
     def harmless(self) -> tuple[list[str], list[str]]:
         """Return the places of written files that follow, and those that are dispensable."""
@@ -300,8 +316,13 @@ class State:
             and _size(file)
         }
 
-    def _links_in(self, place: str) -> Iterator[str]:
-        """Yield the links of a place. A mirror or a volume carries them without their targets."""
+    def _links_in(self, place: str) -> list[str]:
+        """Return the links of a place. A mirror or a volume carries them without their targets."""
+        if place not in self._links:
+            self._links[place] = list(self._find_links(place))
+        return self._links[place]
+
+    def _find_links(self, place: str) -> Iterator[str]:
         waiting, seen = deque([place] if self._is_data(place) else ()), 0
         while waiting and seen < MAX_ENTRIES:
             entries = _entries(waiting.popleft())

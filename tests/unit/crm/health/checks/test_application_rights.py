@@ -182,3 +182,14 @@ def test_a_unit_does_not_judge_the_groups_of_another_unit(top, owner, mode, expe
     state = state_folders.State(application([f"{top}/own"], User=str(USER)), [f"{top}/own"])
     assert not state.places()
     assert state.is_for_another_unit(state.refused[f"{top}/media"]) is expected
+
+
+@pytest.mark.parametrize(("place", "owner", "counts"), [("roots", 0, True), ("own", 0, False), ("roots", USER, False)])
+def test_a_file_in_etc_behind_a_link_is_a_setting_unless_the_application_has_chosen_it(top, place, owner, counts):
+    folder(top / "roots")
+    link(top / place / "settings", "/etc/shells", owner)
+    link(top / place / "folder", "/etc/default", 0)
+    paths = [str(top / place)]
+    state = state_folders.State(application(paths, User=str(USER)), paths)
+    assert state.linked_settings() == ["/etc/shells"] * counts
+    assert not state_folders.State(application(paths), paths, paths).linked_settings()
