@@ -17,6 +17,7 @@ from volume_service import SMALL, assert_whole, await_copy, impatient, installed
 pytestmark = [pytest.mark.extended, *MARKS]
 HELPER = "/sys/module/drbd/parameters/usermode_helper"
 HANDLER = "/usr/lib/drbd/crm-fence-peer.sh"
+SETTINGS = "/etc/drbd.d/vigil-rows.res"
 FILES = "/var/lib/vigil-volumes/vigil-rows-*.img"
 
 
@@ -55,6 +56,8 @@ def test_the_checks_find_a_handler_that_the_kernel_cannot_run(pair) -> None:
     for spoil, mend, text in (
         (f"echo -n /bin/true > {HELPER}", f"echo -n /sbin/drbdadm > {HELPER}", "the kernel calls /bin/true"),
         (f"chmod -x {HANDLER}", f"chmod +x {HANDLER}", "cannot run DRBD's handler"),
+        (f"sed -i s/crm-fence/crm-gone/ {SETTINGS}", f"sed -i s/crm-gone/crm-fence/ {SETTINGS}", "which is no program"),
+        ("echo 'resource {' > /etc/drbd.d/other.res", "rm /etc/drbd.d/other.res", "drbdadm refuses its settings"),
     ):
         rig.run(home, spoil)
         assert text in said(rig, home, "crm cluster health")
@@ -68,7 +71,8 @@ def test_the_checks_find_a_handler_that_the_kernel_cannot_run(pair) -> None:
 
 def test_one_command_saves_the_deleted_files_of_both_nodes(pair) -> None:
     rig, client, home = pair
-    rig.each(f"rm {FILES}")
+    rig.run(home, "rm -r /var/lib/vigil-volumes")
+    rig.run(other(home), f"rm {FILES}")
     rig.wait(home, "COLUMNS=400 crm status | grep 'Do not reboot.*crm data repair rows'")
     assert "crm data repair" in said(rig, home, "crm --force data grow rows 200M")
     rig.run(home, "crm --force data repair rows")
@@ -92,6 +96,15 @@ def test_the_last_copy_is_saved_while_the_other_node_is_off(pair) -> None:
     bring_back(rig, other(home))
 
 
+def test_the_last_copy_is_saved_while_the_other_node_is_in_standby(pair) -> None:
+    rig, client, home = pair
+    rig.run(home, f"crm --force --wait node standby {other(home)} && rm {FILES}")
+    assert "no other node can run it" in said(rig, home, "crm resource move rows")
+    rig.run(home, f"crm --force data repair rows && test -f {FILES}")
+    assert client.server() == home
+    rig.run(home, f"crm node online {other(home)}")
+
+
 def test_a_ban_refuses_a_move_and_ends_although_its_clone_is_renamed(pair) -> None:
     rig, client, home = pair
     rig.cut(other(home), REPLICATION)
@@ -107,6 +120,18 @@ def test_a_ban_refuses_a_move_and_ends_although_its_clone_is_renamed(pair) -> No
     await_copy(rig, home)
     assert "fence-by-handler" not in rig.run(home, "crm configure show")
     rig.run(home, "crm --force --wait configure rename copies rows-mirror")
+
+
+def test_a_destroyed_superblock_is_repaired_from_its_backup(pair) -> None:
+    rig, client, home = pair
+    rig.run(home, "crm --force data grow rows 200M")  # A file system of one group has no backup.
+    await_copy(rig, home)
+    rig.run(home, "crm --force --wait resource stop rows-data")
+    rig.each("dd if=/dev/zero of=/dev/drbd100 bs=1k seek=1 count=1 conv=fsync || true")
+    rig.run(home, "crm resource start rows-data")
+    rig.wait(home, "COLUMNS=400 crm status | grep 'crm data repair rows'")
+    assert "is sound again" in said(rig, home, "crm --force data repair rows")
+    assert client.server()
 
 
 def test_the_page_on_backups_brings_the_service_to_new_machines(pair) -> None:

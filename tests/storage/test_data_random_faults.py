@@ -86,6 +86,7 @@ def spare_is_reverted(rig: Rig, client: Client, home: str) -> None:
 
 
 def both_die_and_the_primary_is_reverted(rig: Rig, client: Client, home: str) -> None:
+    move(rig, client, home := other(home))
     _fall_behind_a_snapshot(rig, client, home)
     for node in NODES:
         rig.off(node)

@@ -10,7 +10,7 @@ from rig import NODES, Rig, until
 from rig_client import Client, writing
 from rig_faults import boot_alone, bring_back, cut_power, hang_disk, other, revert_disk, snapshot_disk
 from rig_stages import MARKS, booted, clustered, joined, machines
-from volume_service import SMALL, assert_whole, await_copy, impatient, installed, on_lvm
+from volume_service import SMALL, assert_whole, await_copy, impatient, installed, move, on_lvm
 
 from agents.storage.drbd import settings
 from agents.storage.drbd.facts import Volume
@@ -87,7 +87,8 @@ def test_a_reverted_spare_is_compared_before_it_takes_over(pair, in_good_order: 
 
 
 def test_a_reverted_primary_does_not_overwrite_the_spare_after_a_power_cut_of_both(pair) -> None:
-    rig, client, home, spare = pair
+    rig, client, spare, home = pair
+    move(rig, client, home)  # Such a promotion leaves no mark in the generation.
     snapshot_disk(rig, home)
     sums = flushed_files(rig, home, "primary")
     for node in NODES:

@@ -64,6 +64,7 @@ class Volume(Agent):
         root, folders = content.root_of(self.volume), shlex.split(self.folders)
         root.mkdir(parents=True, exist_ok=True)
         self._mount_checked(root)
+        file_system.refusal_file(self.volume).unlink(missing_ok=True)
         seal = content.seal_of(self.volume)
         if lacking := [each for each in folders if each not in seal.get("folders", ())]:
             raise AgentFailure(f"the volume has no complete copy of {lacking[0]}")
@@ -90,6 +91,7 @@ class Volume(Agent):
             file_system.check(self.device)
         except StepError as error:
             text = f"its file system has errors that need a person:  crm data repair {self.volume}"
+            file_system.refusal_file(self.volume).touch()
             self.log(f"e2fsck: {error}", "ERROR")
             raise AgentFailure(text) from None
         self.log("the file system had errors, and e2fsck has repaired them", "WARNING")

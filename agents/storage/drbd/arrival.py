@@ -26,6 +26,7 @@ from agents.storage.drbd.settings import FENCING
 Job = Mapping[str, Any]
 _ROLE_BIT: Final = 1
 """The lowest bit of a generation only says that its node was the primary."""
+_LATER_FLAGS_OF_8: Final = 4
 
 
 def check_whole(order: Order) -> None:
@@ -99,6 +100,7 @@ def _arrive(volume: Volume, job: Job) -> Job:
     if not maintenance.read_state(volume).resources:
         run("modprobe", "drbd")
         records.RUN.mkdir(0o700, exist_ok=True)
+        records.remember(records.need(volume.name))
         durable.write(records.arrival_file(volume.name), json.dumps(asdict(_read_disk(volume))))
     return _look(volume, job)
 
@@ -157,7 +159,7 @@ def _prove(volume: Volume, _: Job) -> Job:
 def _read_disk(volume: Volume, *, is_busy: bool = False) -> Disk:
     """Read DRBD's metadata, and the journal unless DRBD may write to it. Both versions of DRBD begin the line alike."""
     line = run("drbdadm", "get-gi", f"{volume.resource}/0").rpartition("\n")[2]
-    if not (found := re.match(r"(\w{16}):(\w{16}):(\w{16}):(\w{16}):([01]):", line)):
+    if not (found := re.match(r"(\w{16}):(\w{16}):(\w{16}):(\w{16}):([01])((?::[01]){6,})", line)):
         raise StepError(f"expected DRBD's generation ids of the volume {volume.name}, not {line!r}")
     current, bitmap, *history = (int(each, 16) for each in found.groups()[:4])
     commit = file_system.last_commit(volume.disk) if found[5] == "1" and not is_busy else None
@@ -165,9 +167,18 @@ def _read_disk(volume: Volume, *, is_busy: bool = False) -> Disk:
         generation=current & ~_ROLE_BIT,
         ancestors=[each & ~_ROLE_BIT for each in (bitmap, *history) if each],
         commit=commit,
-        may_be_source=bool(bitmap or current & _ROLE_BIT),
+        may_be_source=bool(bitmap or current & _ROLE_BIT) or was_primary(found[6]),
         fingerprint=hashlib.sha256(f"{line} {commit}".encode()).hexdigest(),
     )
+
+
+def was_primary(flags: str) -> bool:
+    """Return whether get-gi's flags after "consistent" say "primary" or "crashed primary" (drbdmeta(8), show-gi).
+
+    After a promotion beside a connected peer, only these say so on the disk. DRBD 9 has more flags, in another order.
+    """
+    _, primary, *others = flags.lstrip(":").split(":")
+    return "1" in (primary, others[-1] if len(others) == _LATER_FLAGS_OF_8 else others[0])
 
 
 def _read_arrival(volume: Volume) -> Disk | None:
@@ -185,6 +196,7 @@ def _read_notes(volume: Volume) -> dict[str, Any]:
 
 def _note(volume: Volume, **values: object) -> None:
     if (notes := _read_notes(volume)) != notes | values:
+        records.HOME.mkdir(0o700, exist_ok=True)
         durable.write(records.notes_file(volume.name), json.dumps(notes | values), 0o600)
 
 

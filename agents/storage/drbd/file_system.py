@@ -43,6 +43,11 @@ def has_errors(device: str) -> bool:
     return False
 
 
+def refusal_file(name: str) -> Path:
+    """Return the file that says that the automatic check has failed. A destroyed superblock has no mark of errors."""
+    return records.RUN / f"{name}.damaged"
+
+
 def check(device: str, *, at_any_cost: bool = False) -> None:
     """Repair an unmounted file system. Raise StepError if errors remain.
 

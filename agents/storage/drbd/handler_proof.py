@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.foreign_text import command_line, printable
 from agents.common.process import programs
 from agents.runner.host import StepError, run
 from agents.storage.drbd import disks, records, settings
@@ -45,7 +46,7 @@ def find_problem(major: int, commands: str) -> str:
     """
     helper = ""
     try:
-        helper = HELPER.read_text(encoding="utf-8", errors="replace").strip()
+        helper = HELPER.read_text(encoding="utf-8", errors="replace").removesuffix("\n")
         with _trial_resource(major, commands) as configuration, KERNEL_LOG.open("rb", buffering=0) as log:
             os.set_blocking(log.fileno(), False)
             log.seek(0, os.SEEK_END)
@@ -71,9 +72,10 @@ def explain(exit_code: int, helper: str, major: int) -> str:
     if exit_code == Proof.NO_CLUSTER:
         return f"DRBD's handlers get no answer from the cluster, {harm}; check whether SELinux or AppArmor denies that"
     if not _is_drbdadm(helper):
+        line = command_line(("echo", "-n", shutil.which("drbdadm") or "/sbin/drbdadm"))
         return (
-            f"the kernel calls {helper} for DRBD's handlers, {harm}; "
-            f"remove usermode_helper from /etc/modprobe.d, and write {shutil.which('drbdadm')} into {HELPER}"
+            f"the kernel calls {printable(helper)} for DRBD's handlers, {harm}; "
+            f"remove usermode_helper from /etc/modprobe.d, and type:  {line} > {HELPER}"
         )
     return f"the kernel cannot run DRBD's handlers ({helper} has ended with {exit_code}), {harm}; check SELinux"
 

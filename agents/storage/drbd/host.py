@@ -20,12 +20,14 @@ from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
 from agents.common.linux import mount_table
 from agents.common.process import programs
+from agents.common.secrecy import covered
 from agents.runner.host import StepError, has_systemd, need, run
 from agents.storage.drbd import copying, disks, handler_proof, lost_file, mounts, owners, ports, records, settings
 from agents.storage.drbd.facts import Folder, Host, Link, Order, Volume
 
 PORTS: Final = range(7789, 7889)
 COMMANDS: Final = "/run/vigil/commands"
+_PAGE: Final = "crm help guide/data"
 BOOT = Path("/boot")
 _BLOCK: Final = 4096
 _PROGRAMS: Final = {"drbdadm": "drbd-utils", "rsync": "rsync", "mkfs.ext4": "e2fsprogs", "modprobe": "kmod"}
@@ -60,6 +62,7 @@ def inspect(order: Order, commands: str = COMMANDS) -> Host:
     text = _drbd_settings()
     if not record and re.search(rf'\bresource\s+"?{re.escape(resource_of(order.name))}"?\s', text):
         problems.append(f"DRBD has a resource {resource_of(order.name)} already; expected another --name")
+        problems += [f"if a former volume has left it, see Leftovers in:  {_PAGE}"] * _is_own(resource_of(order.name))
     minors = re.findall(r"(?:/dev/drbd|\bminor\s+)(\d+)", " ".join((text, *map(str, Path("/dev").glob("drbd*")))))
     disk = next(filter(Path.exists, (records.HOME, records.HOME.parent)))
     groups, passed_over = _volume_groups() if (order.anew or not record) and not order.device else ({}, {})
@@ -84,7 +87,12 @@ def inspect(order: Order, commands: str = COMMANDS) -> Host:
 
 def lasting(configured: Collection[str], commands: str = COMMANDS) -> Iterator[HostProblem]:
     """Yield the conditions of this node's volumes that no longer hold. `configured`: the cluster's DRBD resources."""
-    if not (found := records.every()):
+    found = records.every()
+    for resource in sorted(filter(_is_own, {*configured} - {each.volume.resource for each in found})):
+        cause = f"its record of DRBD's resource {resource} is missing in {records.HOME}, so nothing checks that copy"
+        remedy = "Give it up as a leftover, and then use crm data replace. See"
+        yield HostProblem(Unmet.PATH_MISSING, cause, remedy, _PAGE, item=f"record-{resource}")
+    if not found:
         return
     for text in filter(None, list(_problems()) or _test_handlers(commands)):
         yield HostProblem(Unmet.HOST_UNFIT, text, item=re.sub(r"\W+", "-", text)[:24])
@@ -92,7 +100,7 @@ def lasting(configured: Collection[str], commands: str = COMMANDS) -> Iterator[H
         volume = record.volume
         if record.guarded and volume.resource not in configured:
             cause = f"the configuration has no volume {volume.name}, but {volume.store} may have its only current data"
-            yield HostProblem(Unmet.BAD_SETTING, cause, "See Leftovers in", "crm help guide/data", item=volume.resource)
+            yield HostProblem(Unmet.BAD_SETTING, cause, "See Leftovers in", _PAGE, item=volume.resource)
             continue
         needed = [records.resource_file(volume), *([Path(volume.disk)] if record.stage == records.Stage.MADE else [])]
         for path in (each for each in needed if not each.exists()):
@@ -177,6 +185,12 @@ def _dangers(volume: Volume) -> Iterator[HostProblem]:
     if lost_file.is_lost(volume):
         cause = f"the file {volume.store} of the volume {volume.name} was deleted or moved, so a reboot ends this copy"
         yield HostProblem(Unmet.PATH_MISSING, cause, "Do not reboot. To save it", repair, volume.store)
+    elif not (record := records.file_of(volume.name)).exists():
+        cause = f"the record {record} of the volume {volume.name} was deleted"
+        yield HostProblem(Unmet.PATH_MISSING, cause, "To write it again before a reboot", repair, str(record))
+    if records.resource_file(volume).exists() and (cause := _fault_of_handlers(volume)):
+        remedy = "writes would hang after a broken link. Correct it; DRBD needs no restart"
+        yield HostProblem(Unmet.BAD_SETTING, cause, remedy, item=f"handlers-{volume.name}")
     shown = ""
     with suppress(OSError, StepError):
         shown = run("drbdsetup", "show", volume.resource)
@@ -185,6 +199,27 @@ def _dangers(volume: Volume) -> Iterator[HostProblem]:
         yield HostProblem(
             Unmet.BAD_SETTING, cause, "To apply its settings again", repair, item=f"fencing-{volume.name}"
         )
+
+
+def _fault_of_handlers(volume: Volume) -> str:
+    """Return why the kernel would miss the volume's own handlers. For each call, drbdadm reads all its files anew."""
+    try:
+        return settings.find_wrong_handler(run("drbdadm", "dump", volume.resource), volume, _is_program)
+    except OSError:  # The lack of drbdadm is a problem of its own.
+        return ""
+    except StepError as error:
+        return f"DRBD's handlers cannot run, because drbdadm refuses its settings ({covered(str(error))})"
+
+
+def _is_program(name: str) -> bool:
+    return shutil.which(name) is not None
+
+
+def _is_own(resource: str) -> bool:
+    """Return whether a set-up has written the settings of a DRBD resource on this node."""
+    with suppress(OSError):
+        return (records.DRBD / f"{resource}.res").read_text(errors="replace").startswith(settings.HEAD)
+    return False
 
 
 def _folder(path: Path, own_device: str) -> Folder:

@@ -32,7 +32,7 @@ class Fate(StrEnum):
     COMPARE = "compare"
     """It may not serve until all its blocks have been compared with those of the active node."""
     COPY = "copy"
-    """It is the older one, but DRBD would let it overwrite the other. It gets a whole copy instead."""
+    """It is the older one, and DRBD might let it overwrite the other. It gets a whole copy instead."""
     SPLIT = "split"
     """It has writes that the other one lacked when a person let that serve alone. A person has to choose."""
 
@@ -93,7 +93,9 @@ def _judge_in_one_generation(own: Side, peer: Side) -> Fate:
     lacking = _lead(peer.disk, own.disk)
     if lacking <= IN_FLIGHT * peer.is_doubted:
         return Fate.TRUSTED
-    return Fate.COPY if (own.disk.may_be_source or peer.is_doubted) and not own.is_connected else Fate.COMPARE
+    # A copy that has certainly gone back in time is not left to DRBD's choice of the source.
+    is_danger = own.disk.may_be_source or peer.is_doubted or lacking > IN_FLIGHT
+    return Fate.COPY if is_danger and not own.is_connected else Fate.COMPARE
 
 
 def _lead(one: Disk, other: Disk) -> int:

@@ -33,7 +33,8 @@ def is_lost(volume: Volume) -> bool:
 
 def save(order: Order, tell: Tell) -> None:
     """Copy the loop device into a new file, and use that. The copy has DRBD's metadata, so it needs no resync."""
-    volume = records.need(order.name).volume
+    records.save(record := records.need(order.name))  # Its folder may have gone with the file.
+    volume = record.volume
     if not is_lost(volume):
         return
     loop, store, unfinished = Path(volume.disk).resolve(), Path(volume.store), _unfinished(order.name)

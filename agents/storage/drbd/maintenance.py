@@ -29,7 +29,9 @@ def measure(name: str) -> Gauge:
         return Gauge()
     volume = record.volume
     found = Gauge(volume, _events(volume), disks.size_of(volume.disk), _device_bytes(volume), _spare_bytes(volume))
-    is_damaged = Events.of(volume.resource, found.events).is_primary and file_system.has_errors(volume.device)
+    is_refused = file_system.refusal_file(name).exists() and not mounts.is_held(volume.device)
+    is_primary = Events.of(volume.resource, found.events).is_primary
+    is_damaged = is_primary and (is_refused or file_system.has_errors(volume.device))
     found = replace(found, is_damaged=is_damaged, has_lost_file=lost_file.is_lost(volume))
     if str(root := content.root_of(name)) not in mounts.points(volume.device):
         return found
@@ -74,7 +76,8 @@ def compare(order: Order, tell: Tell) -> None:
 
 def connect(order: Order) -> None:
     """Attach the disk, and connect to the peer, as far as that is not so."""
-    volume = records.need(order.name).volume
+    records.save(record := records.need(order.name))  # Somebody may have deleted it.
+    volume = record.volume
     disks.provide(volume)
     run("drbdadm", "adjust", volume.resource)
 
@@ -144,5 +147,5 @@ def _spare_bytes(volume: Volume) -> int:
         if volume.room == Room.LVM:
             return int(run("vgs", "--noheadings", "--units=b", "--nosuffix", "--options", "vg_free", volume.place))
         if volume.room == Room.FILE:
-            return shutil.disk_usage(records.HOME).free
+            return shutil.disk_usage(records.HOME if records.HOME.exists() else records.HOME.parent).free
     return 0

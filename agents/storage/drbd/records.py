@@ -45,8 +45,16 @@ class Record:
 
 
 def find(name: str) -> Record | None:
+    """Return a record. If somebody has deleted it, its copy in memory counts while DRBD still has the volume."""
+    if record := _read(file_of(name)):
+        return record
+    record = _read(_copy_of(name))
+    return record if record and resource_file(record.volume).exists() else None
+
+
+def _read(file: Path) -> Record | None:
     try:
-        stored = json.loads((HOME / f"{name}.json").read_bytes())
+        stored = json.loads(file.read_bytes())
     except FileNotFoundError:
         return None
     record: Record = known(Record, {**stored, "volume": known(Volume, stored["volume"])})
@@ -60,18 +68,34 @@ def need(name: str) -> Record:
 
 
 def every() -> list[Record]:
-    return [record for each in sorted(HOME.glob("*.json")) if (record := find(each.stem))]
+    names = {each.stem for each in (*HOME.glob("*.json"), *RUN.glob("*.record"))}
+    return [record for name in sorted(names) if (record := find(name))]
 
 
 def save(record: Record) -> None:
     HOME.mkdir(0o700, exist_ok=True)
     durable.flush(HOME.parent)
-    durable.write(HOME / f"{record.volume.name}.json", json.dumps(asdict(record)), 0o600)
+    durable.write(file_of(record.volume.name), json.dumps(asdict(record)), 0o600)
+    remember(record)
+
+
+def remember(record: Record) -> None:
+    """Keep a copy in memory. Whoever deletes the folder with a disk's file also deletes the record that leads to it."""
+    RUN.mkdir(0o700, exist_ok=True)
+    durable.write(_copy_of(record.volume.name), json.dumps(asdict(record)), 0o600)
 
 
 def drop(name: str) -> None:
-    for file in (arrival_file(name), notes_file(name), HOME / f"{name}.json"):
+    for file in (arrival_file(name), notes_file(name), _copy_of(name), file_of(name)):
         durable.delete(file)
+
+
+def file_of(name: str) -> Path:
+    return HOME / f"{name}.json"
+
+
+def _copy_of(name: str) -> Path:
+    return RUN / f"{name}.record"
 
 
 def notes_file(name: str) -> Path:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from enum import IntEnum
 from typing import Final
 
@@ -13,7 +13,7 @@ HANDLERS: Final = "/usr/lib/drbd"
 FENCING: Final = "resource-and-stonith"
 _RATES: Final = "resync-rate 20M; c-min-rate 20M; c-max-rate 200M; c-fill-target 1M;"
 """By default, DRBD slows a resync down to 250 KiB/s beside other writes. The failover could be gone for days."""
-_HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
+HEAD: Final = "# Written by crm protect --data. crm unprotect removes it.\n"
 PROOF: Final = "vigil_handler_test"
 """The resource of `handler_proof`. No volume can have this name."""
 PROOF_MINOR: Final = 99_999
@@ -64,7 +64,19 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
         address = volume.addresses[node]
         place = f"ipv6 [{address}]" if ":" in address else address
         lines.append(f"on {node} {{ {f'node-id {number}; ' if nine else ''}address {place}:{volume.port}; }}")
-    return _HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
+    return HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
+
+
+def find_wrong_handler(dump: str, volume: Volume, is_program: Callable[[str], bool]) -> str:
+    """Return what is wrong with the handlers in the output of `drbdadm dump`, or ""."""
+    for names in ("fence-peer", "unfence-peer|after-resync-target"):
+        # Variables may stand before the program.
+        found = re.search(rf'(?m)^\s*({names})\s+"?(?:\w+=\S*\s+)*([^\s";]+)', dump)
+        if found is None:
+            return f"the settings of {volume.resource} in /etc/drbd.d have no handler {names.replace('|', ' or ')}"
+        if not is_program(found[2]):
+            return f"the handler {found[1]} of {volume.resource} in /etc/drbd.d calls {found[2]}, which is no program"
+    return ""
 
 
 def proof(host: str, disk: str, major: int, commands: str) -> str:
@@ -101,7 +113,7 @@ def boot_unit(volume: Volume) -> str:
     )
     start = attach if volume.room == Room.FILE else f"test -b {volume.store} || lvchange -ay {volume.store}"
     return (
-        f"{_HEAD}[Unit]\nDescription=Disk of the volume {volume.name}\nBefore=vigild.service\n"
+        f"{HEAD}[Unit]\nDescription=Disk of the volume {volume.name}\nBefore=vigild.service\n"
         f"RequiresMountsFor={HOME}\n\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh -ec '{start}'\n"
     )
 
@@ -111,7 +123,7 @@ def guard(folders: Sequence[str]) -> str:
 
     An unmet condition skips a start without an error (systemd.unit(5)), so the upgrade of a package goes on.
     """
-    return _HEAD + "[Unit]\n" + "".join(f"ConditionPathIsMountPoint={each.replace('%', '%%')}\n" for each in folders)
+    return HEAD + "[Unit]\n" + "".join(f"ConditionPathIsMountPoint={each.replace('%', '%%')}\n" for each in folders)
 
 
 def absence(folders: Sequence[str]) -> str:
@@ -120,4 +132,4 @@ def absence(folders: Sequence[str]) -> str:
     A container has no unit that could be guarded. But podman does not start it without the folders of its volumes.
     """
     plain = (re.sub(r"[*?[]", r"[\g<0>]", each).replace("%", "%%").replace('"', '\\"') for each in folders)
-    return _HEAD + "".join(f'r! "{each}"\n' for each in plain)
+    return HEAD + "".join(f'r! "{each}"\n' for each in plain)

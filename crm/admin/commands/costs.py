@@ -37,7 +37,7 @@ class Kind(StrEnum):
     NO_RESTART = "no-restart"
     """A restart would only stop the resource."""
     NO_MOVE = "no-move"
-    """The named resource cannot go to the named node, and stays where it is."""
+    """The named resource cannot go to the named node, or to any other one."""
     UNRECOVERED = "unrecovered"
     """A failed service would not be recovered."""
     UNPROTECTED = "unprotected"

@@ -149,11 +149,13 @@ class Review:
 
     @cached_property
     def impossible_moves(self) -> tuple[str, ...]:
-        """Sentences about a running service that stays where it is, although the command moves it."""
+        """Sentences about a running service that would stay or stop, although the command moves it."""
         is_move = self.command is not None and self.command.relocates and not self.command.waits
-        if not is_move or self.plan is None or self.plan.steps:
+        if not is_move or self.plan is None:
             return ()
-        wanted = (goal for goal in self.goals if goal.want is Want.ON_NODE)
+        if (leaving := [goal for goal in self.goals if goal.want is Want.OFF_NODE]) and self.plan.lost(self.named):
+            return tuple(f"{goal.resource} cannot move, because no other node can run it now." for goal in leaving)
+        wanted = (goal for goal in self.goals if goal.want is Want.ON_NODE and not self.plan.steps)
         return tuple(filter(None, (stays.why(self.after, goal) for goal in wanted)))
 
     def refuse(self, kinds: frozenset[Kind]) -> None:

@@ -39,7 +39,7 @@ def why(after: _Element, goal: Goal) -> str:
     bans = (ban for ban in drbd_bans.read(decided.state) if ban.resource in connected and node.name in ban.banned)
     reason = next(map(str, bans), "") or _explain(after, now_s, rsc, node)
     stays = f"{rsc.id} cannot move to {node.name} now, and stays on {', '.join(places)}."
-    return f"{stays} {reason.rstrip('.')}. See:  crm why {rsc.id} {node.name}"
+    return f"{stays} {reason.rstrip('.')} (see:  crm why {rsc.id} {node.name})."
 
 
 def _explain(cib: _Element, now_s: int, rsc: Resource, node: Node) -> str:

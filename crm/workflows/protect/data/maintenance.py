@@ -174,7 +174,7 @@ def _with_primary(target: Target, pair: Pair) -> Pair:
         return "" if looks[-1].primary else "no node is DRBD's primary"
 
     is_retried = any(each.fail_counts for each in find(pair.state, pair.parts.mount).leaves())
-    if is_retried and not pair.primary and not list(pair.absent()):
+    if is_retried and not pair.primary and any(map(pair.copy, pair.gauges)):
         catching_up.wait(lacking, RETRY_S)
     return looks[-1]
 

@@ -74,6 +74,10 @@ class Pair:
         return noted and all(copy is None or copy.state in _APART for copy in map(self.copy, self.gauges))
 
     @property
+    def is_connected(self) -> bool:
+        return all(copy is not None and copy.state not in _APART for copy in map(self.copy, self.parts.nodes))
+
+    @property
     def bans(self) -> list[DrbdBan]:
         return [ban for ban in drbd_bans.read(self.state) if ban.resource == self.parts.clone]
 

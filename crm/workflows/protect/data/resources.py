@@ -261,6 +261,7 @@ def new_disk(cib: _Element, name: str) -> str:
 def end_replacing(cib: _Element, parts: Parts, old: str, new: str) -> None:
     """Let `new` run all that only `old` and its peer could run."""
     _end_ban(cib, parts.name)
+    resume_drbd(cib, parts.name)
     _delete(cib, drbd_bans.doubt_id(parts.name, old))  # The new disk gets a whole copy.
     mirror = mirror_of(cib, parts.service)
     for each in (parts.clone, parts.service, *([mirror.clone] if mirror else ())):

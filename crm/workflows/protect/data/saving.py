@@ -31,8 +31,8 @@ def plan(pair: Pair) -> Work:
     if found := list(_problems(pair, lost)):
         raise pair.refusal(*found)
     questions = []
-    if home in lost and pair.other(home) in pair.gauges:
-        questions.append(f"{service} will move to {pair.other(home)}.")
+    if home in lost and _has_spare(pair):
+        questions.append(f"{service} will move to {pair.other(home)}, or stop for the copy if it may not run there.")
     elif home in lost:
         questions.append(f"{service} will stop while {home} copies its disk.")
     resuming = moving.committing("Let DRBD run on both nodes.", partial(_resume, pair))
@@ -45,6 +45,12 @@ def plan(pair: Pair) -> Work:
         (*earlier, resuming, *(action for node in lost for action in _actions(pair, node, resuming))),
         proof=partial(_prove, pair, lost),
     )
+
+
+def _has_spare(pair: Pair) -> bool:
+    """Return whether DRBD connects both nodes, or will do so when an interrupted command goes on."""
+    up = [each for each in pair.state.nodes if each.name in pair.gauges and not each.standby]
+    return pair.is_connected or (len(up) > 1 and resources.is_paused(pair.state.cib, pair.parts.name))
 
 
 def _problems(pair: Pair, lost: list[str]) -> Iterator[str]:
@@ -72,7 +78,7 @@ def _actions(pair: Pair, node: str, resuming: Action) -> Iterator[Action]:
     def save(run: Run) -> None:
         nodes.work(run, node, "save_file", pair.order, pair.gauges[node].disk_bytes)
 
-    if node == pair.primary and pair.other(node) in pair.gauges:
+    if node == pair.primary and _has_spare(pair):
         yield Action(f"Wait until {pair.other(node)} has all data.", await_spare, "")
     pausing = moving.committing("", partial(resources.pause_drbd, parts=pair.parts, node=node))
     yield Action(f"Stop DRBD on {node}.", pausing.run, undo)
@@ -86,4 +92,4 @@ def _resume(pair: Pair, cib: _Element) -> None:
 
 def _prove(pair: Pair, lost: list[str], run: Run) -> Report:
     saved = Report(tuple(f"The disk of {node} is in a file again, so it survives a reboot." for node in lost))
-    return saved.followed_by(pair.caught_up(run)) if len(pair.gauges) > 1 else saved
+    return saved.followed_by(pair.caught_up(run)) if _has_spare(pair) else saved

@@ -37,7 +37,8 @@ def test_after_a_power_cut_of_both_nodes_equal_copies_prove_each_other():
 @pytest.mark.parametrize(("older", "newer"), [(50, 70), (69, 70), (2**32 - 3, 4)])
 def test_an_older_copy_never_overwrites_a_newer_one(older, newer):
     assert fates(stopped(older, was_primary=True), stopped(newer)) == (Fate.COPY, Fate.TRUSTED)
-    assert fates(stopped(older), stopped(newer, was_primary=True)) == (Fate.COMPARE, Fate.TRUSTED)
+    of_spare = Fate.COMPARE if older == newer - 1 else Fate.COPY
+    assert fates(stopped(older), stopped(newer, was_primary=True)) == (of_spare, Fate.TRUSTED)
 
 
 def test_the_copy_that_has_gone_on_alone_counts_although_it_has_crashed():

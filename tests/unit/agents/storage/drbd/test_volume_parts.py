@@ -13,6 +13,7 @@ import pytest
 from agents.runner.host import StepError
 from agents.storage.drbd import __main__ as steps
 from agents.storage.drbd import (
+    arrival,
     content,
     copying,
     disks,
@@ -371,6 +372,47 @@ def test_a_firewall_is_blamed_only_while_the_peer_still_sends(monkeypatch, recei
     monkeypatch.setattr(ports.socket, "create_connection", time_out)
     monkeypatch.setattr(ports.time, "sleep", silent)
     assert ports.is_filtered("192.0.2.2", 7789) == expected
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        (":1:1:1:0:0:0", True),
+        (":1:0:0:0:0:1", True),
+        (":1:0:1:0:1:0", False),
+        (":1:0:1:0:0:0:0:0:0:0:0", True),
+        (":1:0:0:1:0:0:1:0:0:0:1", False),
+    ],
+)
+def test_the_flags_tell_a_former_primary_in_both_versions_of_drbd(flags, expected):
+    assert arrival.was_primary(flags) == expected
+
+
+def test_a_deleted_record_is_known_until_the_settings_go_too():
+    records.save(Record(VOLUME, Stage.MADE))
+    records.resource_file(VOLUME).write_text(settings.drbd(VOLUME, SECRET, 8, "/run"))
+    records.file_of(VOLUME.name).unlink()
+    assert [each.volume for each in records.every()] == [VOLUME]
+    records.resource_file(VOLUME).rename(kept := records.RUN / "kept")
+    assert not records.every()
+    records.drop(VOLUME.name)
+    kept.rename(records.resource_file(VOLUME))
+    assert "record of DRBD's resource vigil-shop is missing" in str(list(host.lasting([VOLUME.resource])))
+
+
+@pytest.mark.parametrize("major", [8, 9])
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("", "", ""),
+        ("crm-unfence", "gone", "is no program"),
+        ("  fence-peer", "  # fence-peer", "no handler fence-peer"),
+    ],
+)
+def test_the_volume_needs_both_its_handlers(major, old, new, expected):
+    text = settings.drbd(VOLUME, SECRET, major, "/run").replace(old, new)
+    said = settings.find_wrong_handler(text, VOLUME, lambda name: name.startswith("/usr/lib/drbd/crm-"))
+    assert expected in said and bool(said) == bool(expected)
 
 
 def test_a_volume_that_the_configuration_has_lost_is_reported():
