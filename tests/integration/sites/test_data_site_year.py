@@ -25,7 +25,7 @@ def test_a_site_tells_the_truth_through_a_deployment_a_switchover_a_shutdown_and
             assert not result.wrongs, "\n".join(result.diary)
 
         told = {(each.code, each.state) for each in site.messages}
-        assert {("service-down", "problem"), ("service-down", "resolved")} <= told
+        assert {("service-down", "problem"), ("several", "resolved")} <= told, "the crash ends with one message"
 
 
 @pytest.mark.needs("commit:f46240c8")
