@@ -40,7 +40,7 @@ def test_random_faults_break_no_promise(seed):
 
 
 @pytest.mark.parametrize(
-    "seed", [2, *(pytest.param(each, marks=pytest.mark.extended) for each in (*range(3, 9), 225, 5029, 5246))]
+    "seed", [2, *(pytest.param(each, marks=pytest.mark.extended) for each in (*range(3, 9), 225, 5029, 5246, 9188))]
 )
 def test_combined_faults_and_changes_move_a_service_if_and_only_if_its_clients_gain(seed):
     outcome = course.run(seed, combined=True)

@@ -185,6 +185,8 @@ class _Probe:
     missed_since_ms: dict[Grade, int] = field(default_factory=dict)
     """Since when all attempts have reached a grade, or all have missed it."""
     failures: int = 0
+    silence: tuple[Fault, int] | None = None
+    """The last fault, if it was a silent gateway, and when it was last seen."""
     heard: dict[str, _Heard] = field(default_factory=dict)
     record: _Record = field(default_factory=_Record)
 
@@ -284,6 +286,7 @@ class Tracker:
 
     def _faults(self, target: Target, probe: _Probe, leaving: Collection[str], now_ms: int) -> Iterator[Fault]:
         fault = self._hang(target, probe, now_ms) or _failure(target, probe, now_ms)
+        fault = _linger(probe, fault, now_ms)
         probe.record.note(fault, now_ms)
         if fault is not None:
             yield fault
@@ -327,6 +330,18 @@ def _failure(target: Target, probe: _Probe, now_ms: int) -> Fault | None:
     is_own = bool(fit) or (probe.record.is_own and not probe.outcome.neighbours)
     is_isolated = is_inferred and Grade.NEIGHBOURS in lasting
     return Fault(kind, item, Phase.FAILS, told.cause, users.all, users.holders, fit, is_inferred, is_own, is_isolated)
+
+
+def _linger(probe: _Probe, fault: Fault | None, now_ms: int) -> Fault | None:
+    """Return the fault to publish. A silence lingers if only the gateway's route has gone.
+
+    Otherwise this member would look sound while another one still has its proof for that route.
+    """
+    if fault is None and probe.silence is not None and probe.outcome.result is Result.LINKED:
+        last, seen_ms = probe.silence
+        return replace(last, fit=()) if now_ms < seen_ms + PATIENCE_MS[Kind.ROUTE] else None
+    probe.silence = (fault, now_ms) if fault and fault.inferred and probe.doubt.result is Result.SILENT else None
+    return fault
 
 
 def _fit(probe: _Probe, missed: Mapping[Grade, int], last_ms: int, patience_ms: int, now_ms: int) -> tuple[str, ...]:

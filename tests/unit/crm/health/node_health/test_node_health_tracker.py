@@ -179,6 +179,13 @@ def test_a_silence_that_both_members_hear_leaves_no_record_and_is_no_first_fault
     assert pair.live(5)[-1].phase is Phase.RECOVERED
 
 
+def test_a_silence_that_ends_with_the_route_to_the_gateway_lingers_until_the_loss_of_that_route_is_known():
+    pair = Pair(NETWORK)
+    pair.live(20, GATEWAY_OFF, GATEWAY_OFF)
+    assert len(pair.live(9, WITHOUT_GATEWAY, GATEWAY_OFF)) == 9
+    assert not pair.live(5, WITHOUT_GATEWAY, GATEWAY_OFF)
+
+
 def test_a_fault_stays_a_members_own_while_the_gateway_is_off_until_a_neighbour_answers():
     pair = Pair(NETWORK)
     pair.live(10, CUT)
