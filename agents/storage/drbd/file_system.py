@@ -20,6 +20,8 @@ from agents.storage.drbd import records
 
 WRITE_S: Final = 5
 """Time for which a monitor waits for its write."""
+PASSES: Final = 3
+"""e2fsck can end with errors left, for example after it has restored the superblock."""
 _MAGIC_AND_STATE: Final = 1024 + 0x38
 _MAGIC, _HAS_ERRORS = 0xEF53, 2
 _CORRECTED: Final = 3
@@ -53,9 +55,11 @@ def check(device: str, *, at_any_cost: bool = False) -> None:
 
     Without `at_any_cost`, only those repairs are made that lose no data.
     """
-    ended = programs.run(("e2fsck", "-f", "-y" if at_any_cost else "-p", device), variables={"LC_ALL": "C"})
-    if ended.returncode & ~_CORRECTED:
-        raise StepError(first_error(ended.stdout.splitlines()[:1] or ended.stderr.splitlines()))
+    for _ in range(PASSES if at_any_cost else 1):
+        ended = programs.run(("e2fsck", "-f", "-y" if at_any_cost else "-p", device), variables={"LC_ALL": "C"})
+        if not ended.returncode & ~_CORRECTED:
+            return
+    raise StepError(first_error(ended.stdout.splitlines()[:1] or ended.stderr.splitlines()))
 
 
 def refusal(name: str, root: Path) -> str:
