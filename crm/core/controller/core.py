@@ -723,7 +723,8 @@ class Controller:
         effects = self.publish(
             changes_when_off(document, view, target, action, transition_key, incarnation, causes, outlived)
         )
-        if outlived or len(self.settings.votes) != 2:
+        # With a quorum disk or an arbiter, the settings have no votes.
+        if outlived or len(self.settings.votes or self.settings.expected_nodes) != 2:
             return effects
         identity = membership.id_of(document, view, target)
         return [*self._last_member.tell_off(target, identity, incarnation, view), *effects]

@@ -196,6 +196,22 @@ def test_a_disk_that_breaks_in_operation_harms_nobody_and_the_node_that_has_it_w
 
 @pytest.mark.extended
 @pytest.mark.needs("root", "loop devices", "/dev/fuse")
+def test_the_last_node_needs_no_disk_after_it_has_fenced_the_other_one(make_lab: MakeLab) -> None:
+    made = make_lab(tie_breaker=TieBreaker.QDISK, forgetting_disks=True)
+    made.configure(web_service(made.lab, action="off"))
+    made.watch()
+    made.first_answer(0.0)
+    wait_fenced(made, "n2", made.ask("crash", node="n2")["at"])
+    made.wait_idle("n1")
+    made.ask("quorum-disk", fault="fail")
+    made.wait(lambda: disk_error(made, "n1") and not quorum_of(made, "n1")["evidence"], "n1 stays master")
+    made.wait_idle("n1")
+    assert quorum_of(made, "n1")["quorate"]
+    made.first_answer(time.time(), by="n1")
+
+
+@pytest.mark.extended
+@pytest.mark.needs("root", "loop devices", "/dev/fuse")
 @pytest.mark.parametrize("fault", ["hang", "fail"])
 def test_after_a_split_without_the_disk_nobody_is_fenced_until_one_node_has_it_again(
     make_lab: MakeLab, fault: str

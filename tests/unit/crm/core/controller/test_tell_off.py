@@ -48,3 +48,7 @@ def test_a_node_that_has_only_lost_its_storage_is_not_off():
 
 def test_a_larger_cluster_has_no_last_node():
     assert not told(survivor(votes={**PAIR, 3: 1}).confirmed_off("n2", "off"))
+
+
+def test_a_pair_with_a_quorum_disk_or_an_arbiter_has_a_last_node():
+    assert told(survivor(votes={}).confirmed_off("n2", "off"))
