@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from ipaddress import IPv4Network, IPv6Network
-from typing import Final, NamedTuple
+from ipaddress import IPv4Network, IPv6Network, collapse_addresses
+from typing import Any, Final, NamedTuple
 
 from crm.health.node_health.tracker import Outcome, Result
 
@@ -96,4 +96,6 @@ def _watched(networks: frozenset[Network]) -> frozenset[Network]:
 
 
 def _is_covered(network: Network, routes: Iterable[Network]) -> bool:
-    return any(each.prefixlen <= network.prefixlen and network.network_address in each for each in routes)
+    """Return whether the routes lead to all of a network. Several smaller ones may do so together."""
+    alike: list[Any] = [each for each in routes if each.version == network.version and each.overlaps(network)]
+    return any(each.prefixlen <= network.prefixlen for each in collapse_addresses(alike))

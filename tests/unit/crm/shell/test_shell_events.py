@@ -152,7 +152,8 @@ def test_an_invalid_query_is_refused(files: list[str], capsys: pytest.CaptureFix
     assert "--follow needs a running cluster" in said(capsys, "--file", files[0], "--follow", code=1)
 
 
-def test_the_events_of_32_nodes_fit_on_a_screen(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_events_of_32_nodes_fit_on_a_screen(tmp_path, capsys, monkeypatch) -> None:
+    monkeypatch.delenv("COLUMNS", raising=False)  # With it, long lines are wrapped.
     names, order, lines = [f"server-{each:02}" for each in range(32)], itertools.count(1), list[str]()
     for number in range(1, 21):
         lost, cause = names[number], f"view-{number}.1"

@@ -33,6 +33,8 @@ def after(*changes):
         (OFFICE, routing(elsewhere=OFFICE, resets=2), False),
         (OFFICE, routing(SITE, resets=2), False),
         (SITE, routing(OFFICE), True),
+        (DEFAULT, routing("0.0.0.0/1", "128.0.0.0/1"), False),
+        (DEFAULT, routing("0.0.0.0/1 128.0.0.0/2"), True),
     ],
 )
 def test_a_route_that_has_gone_is_lost_or_forgotten(network, later, is_lost):
