@@ -69,6 +69,18 @@ def test_the_checks_find_a_handler_that_the_kernel_cannot_run(pair) -> None:
     assert "handler_test" not in rig.run(home, "drbdsetup show all; losetup -a")
 
 
+def test_suspended_writes_are_an_outage(pair) -> None:
+    rig, client, home = pair
+    rig.run(home, f"chmod -x {HANDLER}")
+    rig.cut(other(home), REPLICATION)
+    rig.wait(other(home), "COLUMNS=400 crm status | grep 'rows is down.*DRBD holds back all writes'")
+    rig.run(home, f"chmod +x {HANDLER}")
+    rig.mend(other(home), REPLICATION)
+    assert client.server() == home
+    await_copy(rig, home)
+    assert "DRBD holds back all writes" in said(rig, home, "crm availability rows")
+
+
 def test_one_command_saves_the_deleted_files_of_both_nodes(pair) -> None:
     rig, client, home = pair
     rig.run(home, "rm -r /var/lib/vigil-volumes")
