@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import textwrap
 from collections.abc import Iterator
 
 import pytest
@@ -45,7 +44,7 @@ def said(rig: Rig, node: str, line: str) -> str:
 def page(heading: str) -> str:
     """Return the commands of a section of the page on backups, for the service `rows`."""
     section = (PROJECT / "docs/guide/backup.md").read_text().split(f"### {heading}\n")[1].split("\n#")[0]
-    lines = textwrap.dedent("\n".join(re.findall(r"(?m)^    .*", section)))
+    (lines,) = re.findall(r"(?s)```sh\n(.*?)```", section)
     lines = lines.replace("--data /var/lib/gitea", "--data /srv/data --data '/srv/more files' --data-size 100M")
     lines = lines.replace("var/lib/gitea", "srv/data 'srv/more files'")
     return "set -e\n" + lines.replace("gitea", "rows").replace("alpha", "n1")
