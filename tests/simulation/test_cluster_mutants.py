@@ -20,7 +20,7 @@ FOUND = {
     "believe-failed-fencing": 25,
     "never-fence": 24,
     "let-go-of-lost": 71,
-    "presume-at-once": 17,
+    "presume-at-once": 127,
     "acknowledge-before-write": 1,
     "acknowledge-own-disk": 2,
     "highest-version": 17,
