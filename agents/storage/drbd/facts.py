@@ -236,6 +236,8 @@ class Gauge:
     free_bytes: int = 0
     is_damaged: bool = False
     """ext4 has errors. Only the primary knows that."""
+    has_failed_check: bool = False
+    """This node's last attempt to mount the volume has ended with errors that need a person."""
     has_lost_file: bool = False
     """Only the loop device still has the disk's file."""
 

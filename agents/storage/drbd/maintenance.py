@@ -29,10 +29,13 @@ def measure(name: str) -> Gauge:
         return Gauge()
     volume = record.volume
     found = Gauge(volume, _events(volume), disks.size_of(volume.disk), _device_bytes(volume), _spare_bytes(volume))
-    is_refused = file_system.refusal_file(name).exists() and not mounts.is_held(volume.device)
-    is_primary = Events.of(volume.resource, found.events).is_primary
-    is_damaged = is_primary and (is_refused or file_system.has_errors(volume.device))
-    found = replace(found, is_damaged=is_damaged, has_lost_file=lost_file.is_lost(volume))
+    is_damaged = Events.of(volume.resource, found.events).is_primary and file_system.has_errors(volume.device)
+    found = replace(
+        found,
+        is_damaged=is_damaged,
+        has_failed_check=file_system.refusal_file(name).exists(),
+        has_lost_file=lost_file.is_lost(volume),
+    )
     if str(root := content.root_of(name)) not in mounts.points(volume.device):
         return found
     with suppress(OSError):  # The file system may have failed.

@@ -95,9 +95,7 @@ def repair(target: Target, configuration: Configuration, name: str) -> Work:
         configuration.base, pair.parts.name
     ):
         return saving.plan(pair)
-    if (home := pair.primary) and (
-        pair.gauges[home].is_damaged or resources.is_unmounted(configuration.base, pair.parts.name)
-    ):
+    if (home := pair.primary) and (pair.is_damaged or resources.is_unmounted(configuration.base, pair.parts.name)):
         return rescue.plan_repair(pair.parts, home, pair.gauges[home])
     if problems := list(pair.absent()):
         raise pair.refusal(*problems)
@@ -174,7 +172,7 @@ def _with_primary(target: Target, pair: Pair) -> Pair:
         return "" if looks[-1].primary else "no node is DRBD's primary"
 
     is_retried = any(each.fail_counts for each in find(pair.state, pair.parts.mount).leaves())
-    if is_retried and not pair.primary and any(map(pair.copy, pair.gauges)):
+    if (is_retried or pair.is_damaged) and not pair.primary and any(map(pair.copy, pair.gauges)):
         catching_up.wait(lacking, RETRY_S)
     return looks[-1]
 

@@ -74,6 +74,13 @@ class Pair:
         return noted and all(copy is None or copy.state in _APART for copy in map(self.copy, self.gauges))
 
     @property
+    def is_damaged(self) -> bool:
+        """Whether the file system needs a person. A failed check on either node counts until a mount succeeds."""
+        gauges = self.gauges.values()
+        is_refused = any(each.has_failed_check for each in gauges) and not any(each.used_bytes for each in gauges)
+        return is_refused or any(each.is_damaged for each in gauges)
+
+    @property
     def is_connected(self) -> bool:
         return all(copy is not None and copy.state not in _APART for copy in map(self.copy, self.parts.nodes))
 
