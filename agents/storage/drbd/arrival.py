@@ -158,7 +158,7 @@ def _prove(volume: Volume, _: Job) -> Job:
 
 def _read_disk(volume: Volume, *, is_busy: bool = False) -> Disk:
     """Read DRBD's metadata, and the journal unless DRBD may write to it. Both versions of DRBD begin the line alike."""
-    line = run("drbdadm", "get-gi", f"{volume.resource}/0").rpartition("\n")[2]
+    line = _read_generations(volume).rpartition("\n")[2]
     if not (found := re.match(r"(\w{16}):(\w{16}):(\w{16}):(\w{16}):([01])((?::[01]){6,})", line)):
         raise StepError(f"expected DRBD's generation ids of the volume {volume.name}, not {line!r}")
     current, bitmap, *history = (int(each, 16) for each in found.groups()[:4])
@@ -170,6 +170,14 @@ def _read_disk(volume: Volume, *, is_busy: bool = False) -> Disk:
         may_be_source=bool(bitmap or current & _ROLE_BIT) or was_primary(found[6]),
         fingerprint=hashlib.sha256(f"{line} {commit}".encode()).hexdigest(),
     )
+
+
+def _read_generations(volume: Volume) -> str:
+    with suppress(StepError):
+        return run("drbdadm", "get-gi", f"{volume.resource}/0")
+    # A disk that has grown has its metadata at its former end. DRBD's start would move them, too.
+    run("drbdadm", "check-resize", volume.resource)
+    return run("drbdadm", "get-gi", f"{volume.resource}/0")
 
 
 def was_primary(flags: str) -> bool:
