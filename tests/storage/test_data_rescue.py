@@ -115,10 +115,12 @@ def test_the_last_copy_serves_after_one_command(pair) -> None:
     bring_back(rig, home)
 
 
-def test_a_node_with_later_writes_keeps_them_when_it_returns_to_a_lone_survivor(pair) -> None:
-    rig, client, home, spare = pair
+@pytest.mark.parametrize("survivor", ["spare", "primary"])
+def test_a_node_with_later_writes_keeps_them_when_it_returns_to_a_lone_survivor(pair, survivor: str) -> None:
+    rig, client, active, spare = pair
+    home, spare = (active, spare) if survivor == "spare" else (spare, active)
     snapshot_disk(rig, spare)
-    sums = flushed_files(rig, home, "later")
+    sums = flushed_files(rig, active, f"later-{survivor}")
     for node in (home, spare):
         rig.off(node)
     revert_disk(rig, spare)

@@ -45,7 +45,7 @@ def serve_alone(order: Order) -> None:
     volume = records.need(order.name).volume
     state = maintenance.read_state(volume)
     # A copy with changes of its own has parted earlier. A repeated call must keep that point.
-    if not state.is_primary and not (found := _read_disk(volume)).may_be_source:
+    if not state.is_primary and not (found := _read_disk(volume)).has_parted:
         _note(volume, fork=asdict(found))
     if state.disk == "UpToDate":
         with suppress(StepError):  # A call that was killed may have left the fencing off. DRBD 9 refuses the option.
@@ -168,6 +168,7 @@ def _read_disk(volume: Volume, *, is_busy: bool = False) -> Disk:
         ancestors=[each & ~_ROLE_BIT for each in (bitmap, *history) if each],
         commit=commit,
         may_be_source=bool(bitmap or current & _ROLE_BIT) or was_primary(found[6]),
+        has_parted=bool(bitmap),
         fingerprint=hashlib.sha256(f"{line} {commit}".encode()).hexdigest(),
     )
 

@@ -49,6 +49,8 @@ class Disk:
     commit: int | None = None
     may_be_source: bool = False
     fingerprint: str = ""
+    has_parted: bool = False
+    """It has begun a generation that its peer does not have."""
 
 
 @dataclass(frozen=True, slots=True)

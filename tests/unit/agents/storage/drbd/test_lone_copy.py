@@ -29,7 +29,7 @@ def test_the_fencing_is_on_afterwards(monkeypatch, disk, before, failing):
     volume = SimpleNamespace(resource="vigil-shop")
     monkeypatch.setattr(arrival, "run", run)
     monkeypatch.setattr(arrival, "check_whole", lambda _: None)
-    monkeypatch.setattr(arrival, "_read_disk", lambda _: SimpleNamespace(may_be_source=True))
+    monkeypatch.setattr(arrival, "_read_disk", lambda _: SimpleNamespace(may_be_source=True, has_parted=True))
     monkeypatch.setattr(arrival.records, "need", lambda _: SimpleNamespace(volume=volume))
     monkeypatch.setattr(arrival.maintenance, "read_state", lambda _: SimpleNamespace(disk=disk, is_primary=False))
     with suppress(StepError):
