@@ -22,7 +22,9 @@ HEAD: Final = "# The libraries of the self-contained packages. lock.py writes th
 def wheels(machine: str) -> list[dict[str, Any]]:
     """Return the entries of pip's report."""
     version = re.findall(r"/python-(3\.\d+)", (HERE / "python.lock").read_text(encoding="utf-8"))[0]
-    libraries = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    extras = (each for name, extra in project["optional-dependencies"].items() if name != "dev" for each in extra)
+    libraries = (*project["dependencies"], *extras)
     with tempfile.TemporaryDirectory() as unused:
         command = (
             *(sys.executable, "-m", "pip", "install", "--quiet", "--dry-run", "--report=-", f"--target={unused}"),

@@ -1,0 +1,187 @@
+"""The requests to Amazon EC2, by its library `boto3`.
+
+What we rely on is in EC2's API reference: `StopInstances` shuts the system down first, unless `SkipOsShutdown` is set.
+A hibernated instance is "stopped", but keeps its memory. An Elastic IP is translated to a private address of the
+instance, and replaces the public address that this one had. A secondary address moves only within its subnet.
+
+The client gets its key and its endpoint as arguments. It reads no file of the machine's AWS settings, and never asks
+the metadata service.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from ipaddress import ip_address, ip_network
+from typing import Any, Final
+
+import boto3
+import botocore.session
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError, ParamValidationError
+from botocore.parsers import ResponseParserError
+
+from agents.providers.model import REQUEST_S, Account, Movable, Patience, Power, ProviderError, Server, Trouble
+
+RESERVED_FIRST: Final = 4
+"""AWS keeps the first four addresses of each subnet, and the last one."""
+MAX_PAGES: Final = 100
+_POWER: Final = {
+    "running": Power.ON,
+    "stopped": Power.OFF,
+    "terminated": Power.OFF,
+    "stopping": Power.STOPPING,
+    "shutting-down": Power.STOPPING,
+}
+_TROUBLES: Final = {
+    **dict.fromkeys(("AuthFailure", "UnauthorizedOperation", "InvalidClientTokenId", "Blocked"), Trouble.DENIED),
+    **dict.fromkeys(("SignatureDoesNotMatch", "OptInRequired", "RequestExpired"), Trouble.DENIED),
+    **dict.fromkeys(("RequestLimitExceeded", "Throttling"), Trouble.THROTTLED),
+    **dict.fromkeys(("IncorrectInstanceState", "IncorrectState", "ConcurrentTagAccess"), Trouble.LOCKED),
+}
+_SERVER_ERROR: Final = 500
+Json = Mapping[str, Any]
+
+
+class Api:
+    """The instances of one account in one region."""
+
+    def __init__(self, account: Account) -> None:
+        key_id, _, secret = account.credential.partition(":")
+        if not key_id or not secret or len(account.credential.split()) != 1:
+            raise ProviderError(Trouble.DENIED, "expected the access key as KEY_ID:SECRET, on one line")
+        unread = {"config_file": os.devnull, "credentials_file": os.devnull, "profile": None}
+        session = botocore.session.Session({name: (None, None, value, None) for name, value in unread.items()})
+        config = Config(
+            connect_timeout=REQUEST_S,
+            read_timeout=REQUEST_S,
+            retries={"total_max_attempts": 1},
+            defaults_mode="legacy",  # The mode "auto" asks the metadata service.
+            ignore_configured_endpoint_urls=True,
+        )
+        try:
+            self._client = boto3.Session(key_id, secret, None, account.region, session).client(
+                "ec2", endpoint_url=account.url or None, config=config
+            )
+        except (BotoCoreError, ValueError) as error:
+            raise ProviderError(Trouble.REFUSED, str(error)) from None
+
+    def list_servers(self) -> list[Server]:
+        instances = (each for group in self._list("describe_instances", "Reservations") for each in group["Instances"])
+        return [_read(each) for each in instances if each["State"]["Name"] != "terminated"]
+
+    def read_server(self, server_id: str) -> Server:
+        return _read(self._instance(server_id))
+
+    def is_being_stopped(self, server_id: str) -> bool:
+        return False  # The state is "stopping" as soon as the order is accepted.
+
+    def set_label(self, server_id: str, name: str, value: str | None) -> None:
+        if value is None:
+            self._call("delete_tags", Resources=[server_id], Tags=[{"Key": name}])
+        else:
+            self._call("create_tags", Resources=[server_id], Tags=[{"Key": name, "Value": value}])
+
+    def switch_power(self, server_id: str, *, on: bool) -> None:
+        if on:
+            self._call("start_instances", InstanceIds=[server_id])
+        else:
+            self._call("stop_instances", InstanceIds=[server_id], Force=True, SkipOsShutdown=True)
+
+    def find_address(self, ip: str, server_id: str) -> Movable | None:
+        if ip_address(ip).version != 4:
+            return None
+        for each in self._call("describe_addresses", Filters=_filter("public-ip", ip)).get("Addresses", ()):
+            holder = each.get("InstanceId") or each.get("NetworkInterfaceId")
+            return Movable(ip, True, (holder,) if holder else (), each["AllocationId"], translated=True)
+        for subnet_id in dict.fromkeys(each["SubnetId"] for each in self._interfaces(server_id)):
+            subnet = ip_network(self._call("describe_subnets", SubnetIds=[subnet_id])["Subnets"][0]["CidrBlock"])
+            if int(subnet[0]) + RESERVED_FIRST <= int(ip_address(ip)) < int(subnet[-1]):
+                holders = self._holders(ip, subnet_id)
+                if not any(each["PrivateIpAddress"] == ip for each in holders):
+                    return Movable(ip, False, tuple(map(_owner, holders)), subnet_id)
+        return None
+
+    def give_address(self, address: Movable, server_id: str, patience: Patience) -> None:
+        own = [each for each in self._interfaces(server_id) if address.public or each["SubnetId"] == address.handle]
+        if not own:
+            raise ProviderError(Trouble.NOT_FOUND, f"the server {server_id} has no interface for {address.ip}")
+        place = {"NetworkInterfaceId": own[0]["NetworkInterfaceId"]}
+        if address.public:
+            self._call("associate_address", AllocationId=address.handle, AllowReassociation=True, **place)
+        elif server_id not in address.holders:
+            self._call("assign_private_ip_addresses", PrivateIpAddresses=[address.ip], AllowReassignment=True, **place)
+        else:  # Both have it, so the reassignment has not ended.
+            for other in self._holders(address.ip, address.handle):
+                if _owner(other) != server_id:
+                    self._call(
+                        "unassign_private_ip_addresses",
+                        NetworkInterfaceId=other["NetworkInterfaceId"],
+                        PrivateIpAddresses=[address.ip],
+                    )
+
+    def _holders(self, ip: str, subnet_id: str) -> list[Json]:
+        found = self._list("describe_network_interfaces", "NetworkInterfaces", Filters=_filter("subnet-id", subnet_id))
+        return [each for each in found if any(own["PrivateIpAddress"] == ip for own in each["PrivateIpAddresses"])]
+
+    def _interfaces(self, server_id: str) -> list[Json]:
+        found = self._instance(server_id).get("NetworkInterfaces", ())
+        return sorted(found, key=lambda each: int(each["Attachment"]["DeviceIndex"]))
+
+    def _instance(self, server_id: str) -> Json:
+        for group in self._call("describe_instances", InstanceIds=[server_id]).get("Reservations", ()):
+            for each in group["Instances"]:
+                if each["InstanceId"] == server_id:
+                    return dict(each)
+        raise ProviderError(Trouble.NOT_FOUND, f"there is no instance {server_id}")
+
+    def _list(self, operation: str, kind: str, **arguments: object) -> Iterator[Json]:
+        for _ in range(MAX_PAGES):
+            answer = self._call(operation, **arguments)
+            yield from answer.get(kind, ())
+            if not answer.get("NextToken"):
+                return
+            arguments["NextToken"] = answer["NextToken"]
+        raise ProviderError(Trouble.REFUSED, f"{operation} has more than {MAX_PAGES} pages")
+
+    def _call(self, operation: str, **arguments: object) -> Json:
+        try:
+            return dict(getattr(self._client, operation)(**arguments))
+        except ClientError as error:
+            raise _translate(error.response) from None
+        except ParamValidationError as error:
+            raise ProviderError(Trouble.REFUSED, str(error)) from None
+        except (BotoCoreError, ResponseParserError) as error:
+            raise ProviderError(Trouble.UNREACHABLE, f"no answer ({type(error).__name__})") from None
+
+
+def _translate(answer: Json) -> ProviderError:
+    code, message = (answer.get("Error", {}).get(name) or "" for name in ("Code", "Message"))
+    if code in _TROUBLES:
+        trouble = _TROUBLES[code]
+    elif answer["ResponseMetadata"].get("HTTPStatusCode", _SERVER_ERROR) >= _SERVER_ERROR:
+        trouble = Trouble.UNREACHABLE
+    else:
+        trouble = Trouble.NOT_FOUND if code.endswith(".NotFound") else Trouble.REFUSED
+    return ProviderError(trouble, f"{message} ({code})")
+
+
+def _filter(name: str, value: str) -> list[Json]:
+    return [{"Name": name, "Values": [value]}]
+
+
+def _owner(interface: Json) -> str:
+    return str(interface.get("Attachment", {}).get("InstanceId") or interface["NetworkInterfaceId"])
+
+
+def _read(instance: Json) -> Server:
+    interfaces = instance.get("NetworkInterfaces", ())
+    addresses = (
+        *(each["PrivateIpAddress"] for each in (instance, *interfaces) if each.get("PrivateIpAddress")),
+        *(each["Ipv6Address"] for interface in interfaces for each in interface.get("Ipv6Addresses", ())),
+    )
+    tags = {each["Key"]: each["Value"] for each in instance.get("Tags", ())}
+    power, state = _POWER.get(instance["State"]["Name"], Power.OTHER), instance["State"]["Name"]
+    if state == "stopped" and "Hibernate" in instance.get("StateReason", {}).get("Code", ""):
+        power, state = Power.OTHER, "hibernated"
+    return Server(instance["InstanceId"], tags.get("Name", ""), tuple(dict.fromkeys(addresses)), power, state, tags)

@@ -1,0 +1,151 @@
+"""What Vigil knows of a provider: servers, movable addresses, and the requests that read or change them.
+
+Theory of operation. A `Cloud` never repeats a request, and waits only where one change needs the end of another. Its
+callers decide about repeats, because a repeated power-off needs a new look at the rival first. Every failure is a
+`ProviderError`, so no caller can take an error for an answer.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final, Protocol
+
+REQUEST_S: Final = 10.0
+"""Time for the answer to one request."""
+LEAST_PAUSE_S: Final = 0.25
+MOST_PAUSE_S: Final = 4.0
+PAUSE_SHARE: Final = 0.1
+"""A pause is this share of the time waited so far. A quick change is seen soon, and a slow one costs few requests."""
+
+
+class Trouble(StrEnum):
+    """Why a request has failed."""
+
+    UNREACHABLE = "unreachable"
+    THROTTLED = "throttled"
+    LOCKED = "locked"
+    UNFINISHED = "unfinished"
+    DENIED = "denied"
+    NOT_FOUND = "not-found"
+    REFUSED = "refused"
+    NO_LIBRARY = "no-library"
+
+
+_PASSING: Final = frozenset((Trouble.UNREACHABLE, Trouble.THROTTLED, Trouble.LOCKED, Trouble.UNFINISHED))
+_WORDS: Final = {
+    Trouble.UNREACHABLE: "the provider's API does not work",
+    Trouble.THROTTLED: "the provider's rate limit is used up",
+    Trouble.LOCKED: "the provider is busy with another change",
+    Trouble.UNFINISHED: "the provider has not completed the change",
+    Trouble.DENIED: "the provider does not accept the credential, or it lacks a right",
+    Trouble.NOT_FOUND: "the provider does not know it",
+    Trouble.REFUSED: "the provider refuses",
+    Trouble.NO_LIBRARY: "the provider's library is missing",
+}
+
+
+class ProviderError(Exception):
+    """A request has failed. It may have taken effect all the same."""
+
+    def __init__(self, trouble: Trouble, detail: str) -> None:
+        super().__init__(f"{_WORDS[trouble]}: {detail}")
+        self.trouble = trouble
+
+    @property
+    def may_pass(self) -> bool:
+        """Whether a later request may succeed without a person's help."""
+        return self.trouble in _PASSING
+
+
+class Power(StrEnum):
+    """`OFF` means that the server has lost its memory. `OTHER` is each state that proves nothing."""
+
+    ON = "on"
+    OFF = "off"
+    STOPPING = "stopping"
+    OTHER = "other"
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    """The way to a provider. `credential` is the text of the user's file. An empty `url` is the provider's own."""
+
+    provider: str
+    credential: str = field(default="", repr=False)
+    url: str = ""
+    region: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """A rented server.
+
+    `addresses`: those that never move to another server; an IPv6 network has its prefix length. `state`: the provider's
+    own word for `power`. `labels`: the provider's labels or tags.
+    """
+
+    id: str
+    name: str
+    addresses: tuple[str, ...]
+    power: Power
+    state: str
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Movable:
+    """An address that the provider can give to a server.
+
+    `holders`: the ids of the servers that have it now. `handle`: the provider's id of the address, or of its private
+    network. `translated`: the provider translates it to the server's own address, so no interface carries it.
+    """
+
+    ip: str
+    public: bool
+    holders: tuple[str, ...]
+    handle: str
+    translated: bool = False
+
+
+class Patience:
+    """A deadline, and the pauses between the requests before it."""
+
+    def __init__(
+        self, limit_s: float, now: Callable[[], float] = time.monotonic, sleep: Callable[[float], object] = time.sleep
+    ) -> None:
+        self.now, self._sleep = now, sleep
+        self._begin = now()
+        self._end = self._begin + limit_s
+
+    def pause(self, reason: ProviderError) -> None:
+        """Wait before the next request. Raise `reason` if waiting cannot help, or if the time is over."""
+        now = self.now()
+        if not reason.may_pass or now >= self._end:
+            raise reason
+        self._sleep(min(max(LEAST_PAUSE_S, (now - self._begin) * PAUSE_SHARE), MOST_PAUSE_S, self._end - now))
+
+
+class Cloud(Protocol):
+    """The requests of one row. Each raises ProviderError."""
+
+    def list_servers(self) -> list[Server]: ...
+
+    def read_server(self, server_id: str) -> Server: ...
+
+    def is_being_stopped(self, server_id: str) -> bool:
+        """Return whether the provider has accepted a power-off that the server's state may not show yet."""
+
+    def set_label(self, server_id: str, name: str, value: str | None) -> None:
+        """Set one label, or delete it. Other labels stay."""
+
+    def switch_power(self, server_id: str, *, on: bool) -> None:
+        """Order a start, or a power-off without a shutdown. Only `read_server` tells when that has happened."""
+
+    def find_address(self, ip: str, server_id: str) -> Movable | None:
+        """Return the address, if the provider can give it to this server."""
+
+    def give_address(self, address: Movable, server_id: str, patience: Patience) -> None:
+        """Take the address from its holders, and give it to the server. Only `find_address` tells the result."""

@@ -1,0 +1,79 @@
+"""The table of providers. It needs only the standard library."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from importlib import import_module
+from typing import Final
+
+from agents.providers.model import Account, Cloud, ProviderError, Trouble
+
+FENCE_AGENT: Final = "fence_vigil_cloud"
+"""Its device holds the cluster's account: `provider`, `password` (a secret), `url`, `region` and `servers`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Provider:
+    """One provider.
+
+    `library`: the maker's library, which pip installs with the extra `name`. `credential`: what the user's file holds.
+    `deadtime_s`: the silence of a healthy server must be shorter. `requests_per_hour`: the rate limit; 0 if the
+    provider has no fixed one. `power_off_s`: the longest wait for a power-off.
+    """
+
+    name: str
+    title: str
+    library: str
+    credential: str
+    needs_region: bool
+    deadtime_s: int
+    requests_per_hour: int
+    power_off_s: int
+
+
+PROVIDERS: Final = {
+    each.name: each
+    for each in (
+        Provider("hetzner", "Hetzner Cloud", "hcloud", "an API token with read and write access", False, 5, 3600, 60),
+        Provider("aws", "Amazon EC2", "boto3", "an access key as KEY_ID:SECRET", True, 10, 0, 300),
+    )
+}
+
+
+def read_account(parameters: Mapping[str, str]) -> Account:
+    """Return the account in the parameters of an agent. Raise ValueError with the expected value."""
+    name, url = parameters.get("provider", ""), parameters.get("url", "")
+    if name not in PROVIDERS:
+        raise ValueError(f"provider is {name!r}; expected one of {', '.join(PROVIDERS)}")
+    if not parameters.get("password"):
+        raise ValueError(f"the credential is missing; expected {PROVIDERS[name].credential}")
+    if PROVIDERS[name].needs_region and not parameters.get("region"):
+        raise ValueError("the region is missing; expected one such as eu-central-1")
+    if url and not url.startswith(("https://", "http://")):
+        raise ValueError(f"url is {url!r}; expected one that begins with https://")
+    return Account(name, parameters["password"].strip(), url.rstrip("/"), parameters.get("region", ""))
+
+
+def read_servers(text: str) -> dict[str, str]:
+    """Return the ids in the parameter `servers`, by node. Raise ValueError with the expected form."""
+    pairs = [word.partition(":") for word in text.split()]
+    if not pairs or not all(node and server_id for node, _, server_id in pairs):
+        raise ValueError(f"servers is {text!r}; expected NODE:ID for each node, separated by spaces")
+    return {node: server_id for node, _, server_id in pairs}
+
+
+def format_servers(servers: Mapping[str, str]) -> str:
+    return " ".join(f"{node}:{server_id}" for node, server_id in servers.items())
+
+
+def connect(account: Account) -> Cloud:
+    """Load the maker's library, and return the requests of the account. Nothing is sent yet."""
+    try:
+        module = import_module(f"agents.providers.{account.provider}")
+    except ImportError as error:
+        raise ProviderError(
+            Trouble.NO_LIBRARY, f"{error}. Install it:  pip install 'vigil[{account.provider}]'"
+        ) from None
+    cloud: Cloud = module.Api(account)
+    return cloud
