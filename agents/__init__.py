@@ -6,6 +6,7 @@
     checks     checks of a host that all workloads share
     runner     runs agents and systemd units for the daemon
     keeper     what the keepers of databases and mirrored folders share
+    providers  the APIs of rented servers
     network    load balancers, routed addresses and VRRP
     storage    mirrored folders, DRBD and the lock manager
     services   systemd units, virtual machines, containers and small agents

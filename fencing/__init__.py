@@ -3,7 +3,7 @@
 Read `core` first. `devices` and `topology` say which device can fence which node, `plan` puts them in order, and
 `history` records the results. These modules have no I/O: `crm.daemon.fencing` runs the fence agents.
 
-The fence agents do have I/O. They are `plug/`, `poison/`, `libvirt_hosts` and the programs in `plugins/`.
+The fence agents do have I/O. They are `cloud/`, `plug/`, `poison/`, `libvirt_hosts` and the programs in `plugins/`.
 """
 
 import agents  # noqa: F401 - it keeps the former paths of this package's modules working

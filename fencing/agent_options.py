@@ -1,8 +1,8 @@
-"""Reads the options of a fence agent (FenceAgentAPI). It needs only the standard library."""
+"""Reads and describes the options of a fence agent (FenceAgentAPI). It needs only the standard library."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 SHORT = {"-o": "action", "-n": "plug"}
 
@@ -25,3 +25,25 @@ def read_options(arguments: Sequence[str], stream: Iterable[str]) -> dict[str, s
             if equals and not name.startswith("#"):
                 options[name.strip()] = value.strip()
     return options
+
+
+def format_metadata(
+    agent: str,
+    title: str,
+    description: str,
+    parameters: Mapping[str, tuple[str, str, str]],
+    required: Collection[str],
+    actions: Iterable[str],
+) -> str:
+    """Return the answer to `metadata`. `parameters`: type, default and description by name. No text is escaped."""
+    described = "".join(
+        f'<parameter name="{name}" unique="0" required="{int(name in required)}"><getopt mixed="--{name}=[{kind}]"/>'
+        f'<content type="{kind}" default="{default}"/><shortdesc lang="en">{text}</shortdesc></parameter>\n'
+        for name, (kind, default, text) in parameters.items()
+    )
+    offered = "".join(f'<action name="{name}"/>' for name in actions)
+    return (
+        '<?xml version="1.0" ?>\n'
+        f'<resource-agent name="{agent}" shortdesc="{title}">\n<longdesc>{description}</longdesc>\n'
+        f"<parameters>\n{described}</parameters>\n<actions>{offered}</actions>\n</resource-agent>\n"
+    )

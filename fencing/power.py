@@ -27,7 +27,7 @@ _POWER_STRIPS: Final = (
 _HOSTS: Final = (
     *("aliyun", "aws", "azure_arm", "docker", "ecloud", "gce", "ibm_powervs", "ibm_vpc", "ibmz", "kubevirt", "ldom"),
     *("lpar", "nutanix_ahv", "openstack", "pve", "rhevm", "skalar", "vbox", "virsh", "virt", "vmware", "vmware_rest"),
-    *("vmware_soap", "vmware_vcloud", "xenapi", "xvm", "zvmip", "hetzner_cloud"),
+    *("vmware_soap", "vmware_vcloud", "xenapi", "xvm", "zvmip", "hetzner_cloud", "vigil_cloud"),
 )
 _PRETENDERS: Final = ("dummy", "vigil_lab")
 _LINUX_HA: Final = (

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
 REQUEST_S: Final = 10.0
 """Time for the answer to one request."""
@@ -19,6 +19,7 @@ LEAST_PAUSE_S: Final = 0.25
 MOST_PAUSE_S: Final = 4.0
 PAUSE_SHARE: Final = 0.1
 """A pause is this share of the time waited so far. A quick change is seen soon, and a slow one costs few requests."""
+Result = TypeVar("Result")
 
 
 class Trouble(StrEnum):
@@ -126,6 +127,14 @@ class Patience:
         if not reason.may_pass or now >= self._end:
             raise reason
         self._sleep(min(max(LEAST_PAUSE_S, (now - self._begin) * PAUSE_SHARE), MOST_PAUSE_S, self._end - now))
+
+    def repeat(self, attempt: Callable[[], Result]) -> Result:
+        """Return the result of the first attempt that succeeds. Raise the last ProviderError."""
+        while True:
+            try:
+                return attempt()
+            except ProviderError as error:
+                self.pause(error)
 
 
 class Cloud(Protocol):

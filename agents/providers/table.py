@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import site
+import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
 from importlib import import_module
@@ -19,7 +21,8 @@ class Provider:
 
     `library`: the maker's library, which pip installs with the extra `name`. `credential`: what the user's file holds.
     `deadtime_s`: the silence of a healthy server must be shorter. `requests_per_hour`: the rate limit; 0 if the
-    provider has no fixed one. `power_off_s`: the longest wait for a power-off.
+    provider has no fixed one. `power_off_s`: the longest wait for a power-off. `vendor`: what the firmware of its
+    servers calls their maker.
     """
 
     name: str
@@ -30,13 +33,24 @@ class Provider:
     deadtime_s: int
     requests_per_hour: int
     power_off_s: int
+    vendor: str
 
 
 PROVIDERS: Final = {
     each.name: each
     for each in (
-        Provider("hetzner", "Hetzner Cloud", "hcloud", "an API token with read and write access", False, 5, 3600, 60),
-        Provider("aws", "Amazon EC2", "boto3", "an access key as KEY_ID:SECRET", True, 10, 0, 300),
+        Provider(
+            "hetzner",
+            "Hetzner Cloud",
+            "hcloud",
+            "an API token with read and write access",
+            False,
+            5,
+            3600,
+            60,
+            "Hetzner",
+        ),
+        Provider("aws", "Amazon EC2", "boto3", "an access key as KEY_ID:SECRET", True, 10, 0, 300, "Amazon EC2"),
     )
 }
 
@@ -69,6 +83,8 @@ def format_servers(servers: Mapping[str, str]) -> str:
 
 def connect(account: Account) -> Cloud:
     """Load the maker's library, and return the requests of the account. Nothing is sent yet."""
+    if sys.flags.no_site and not any(each.endswith("-packages") for each in sys.path[1:]):
+        site.main()  # Agents start without site packages.
     try:
         module = import_module(f"agents.providers.{account.provider}")
     except ImportError as error:

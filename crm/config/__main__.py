@@ -23,7 +23,7 @@ from crm.config import Config, ConfigError, load, loads
 from crm.config.adopt import adopt
 from crm.config.edit import edit, parse_change
 from crm.config.hosts import look_up
-from crm.config.tables import TIE_BREAKER, WATCHDOG, with_table
+from crm.config.tables import TIE_BREAKER, TIMERS, WATCHDOG, with_table
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -37,14 +37,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     resolve = commands.add_parser("resolve", help="write the resolved form that the daemons read")
     change = commands.add_parser("edit", help="add, remove or rename a node, keeping everything else as it is written")
     take = commands.add_parser("adopt", help="take the timers, links and addresses of another node's file")
-    table = commands.add_parser("table", help="set the watchdog or the tie-breaker")
+    table = commands.add_parser("table", help="set the watchdog, the tie-breaker or the deadtime")
     for command in (check, resolve, change, take, table):
         command.add_argument("file", type=Path)
     for command in (resolve, change, take, table):
         command.add_argument("--output", type=Path, required=True)
     change.add_argument("change", nargs="+", help="add NAME ID VOTES ADDRESS..., remove NAME, or rename OLD NEW")
     take.add_argument("given", type=Path, help="the other node's file")
-    table.add_argument("table", choices=(WATCHDOG, TIE_BREAKER))
+    table.add_argument("table", choices=(WATCHDOG, TIE_BREAKER, TIMERS))
     table.add_argument("values", type=json.loads, help="its keys, as a JSON object")
     given = parser.parse_args(arguments)
     try:

@@ -86,7 +86,10 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
         *_members("meta", "check-timeouts leave-unfit-node settings-test"),
         *_members("ocf:vigil:ServiceCheck", "maintenance_time"),
     ),
-    "0.6.0": (_ESCAPED_FOLDER,),
+    "0.6.0": (
+        _ESCAPED_FOLDER,
+        "stonith:fence_vigil_cloud",
+    ),
 }
 SINCE: Final[Mapping[str, str]] = {feature: release for release, added in _ADDED.items() for feature in added}
 """The first release of each feature. A parameter without a row is as old as its agent."""

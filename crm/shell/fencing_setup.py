@@ -8,13 +8,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from agents.providers.table import PROVIDERS
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.editing.configuration import Configuration
 from crm.shell import run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
-from crm.workflows.fencing import planning, survey, watchdogs, ways
+from crm.workflows.fencing import planning, rented, survey, watchdogs, ways
 from crm.workflows.fencing import work as set_up
 from crm.workflows.fencing.survey import Site
 from crm.workflows.fencing.ways import Request, Way
@@ -50,6 +51,8 @@ def choose(shell: Shell) -> Way:
 
 
 def _usage(site: Site, way: Way) -> str:
+    if way.is_rented:
+        return rented.usage(PROVIDERS[way.name])
     words = [f"{name}={way.place}" for name in site.machines if way.has_devices]
     if way is ways.DISK:
         words.append("--disk DEVICE")
@@ -63,6 +66,8 @@ def _usage(site: Site, way: Way) -> str:
 def completed(shell: Shell, request: Request) -> Request:
     """Return the request with a person's answers for what it lacks."""
     way = request.way
+    if way.is_rented:
+        return _with_account(shell, request) if can_ask(shell) and not request.password else request
     if not can_ask(shell) or (request.places if way.has_devices else request.arbiter or request.disk):
         return request
     site = survey.look(shell.live, request.places)
@@ -83,6 +88,14 @@ def completed(shell: Shell, request: Request) -> Request:
         _typed(shell, "Copy the file that it names to this machine. Its path here:")
     )
     return replace(request, arbiter=vote, certificate=certificate)
+
+
+def _with_account(shell: Shell, request: Request) -> Request:
+    provider, options = PROVIDERS[request.way.name], dict(request.options)
+    password = _typed(shell, f"Paste {provider.credential} (Enter for the stored one):", secret=True)
+    if password and provider.needs_region and "region" not in options:
+        options["region"] = _typed(shell, "The region, such as eu-central-1:")
+    return replace(request, password=password, options=options)
 
 
 def _typed(shell: Shell, question: str, *, secret: bool = False) -> str:

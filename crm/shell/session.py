@@ -62,7 +62,9 @@ READING: Final = frozenset(
     }
 )
 """API methods that change nothing."""
-_PATIENT: Final = frozenset(("wait", "node.fence", "fencing.equip", "fencing.trial", *node_steps.METHODS))
+_PATIENT: Final = frozenset(
+    ("wait", "node.fence", "fencing.equip", "fencing.trial", "settings.reload", *node_steps.METHODS)
+)
 """API methods that may take long. The daemon limits their time."""
 
 

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from fencing.agent_options import read_options
+from fencing.agent_options import format_metadata, read_options
 from fencing.plug.firmware import Plug, find, plain_mac
 from fencing.plug.web import PlugError, Web
 
@@ -123,16 +123,12 @@ def _number(options: Mapping[str, str], name: str, least: int) -> int:
 
 
 def _metadata() -> str:
-    parameters = "".join(
-        f'<parameter name="{name}" unique="0" required="{int(name == "ip")}"><getopt mixed="--{name}=[{kind}]"/>'
-        f'<content type="{kind}" default="{default}"/><shortdesc lang="en">{text}</shortdesc></parameter>\n'
-        for name, (kind, default, text) in PARAMETERS.items()
-    )
-    actions = "".join(f'<action name="{name}"/>' for name in ACTIONS)
-    return (
-        '<?xml version="1.0" ?>\n'
-        '<resource-agent name="fence_vigil_plug" shortdesc="Switched plug: Tasmota or Shelly">\n'
-        "<longdesc>Cuts the power of one node by a switched plug, and reads the state back. "
-        "crm fencing setup configures and tests it.</longdesc>\n"
-        f"<parameters>\n{parameters}</parameters>\n<actions>{actions}</actions>\n</resource-agent>\n"
+    return format_metadata(
+        "fence_vigil_plug",
+        "Switched plug: Tasmota or Shelly",
+        "Cuts the power of one node by a switched plug, and reads the state back. "
+        "crm fencing setup configures and tests it.",
+        PARAMETERS,
+        ("ip",),
+        ACTIONS,
     )

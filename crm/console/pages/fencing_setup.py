@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 
+from agents.providers.table import PROVIDERS
 from crm.admin.commands.costs import Kind, sentences
 from crm.console.drafts import CLIENT
 from crm.console.forms.model import Control, Field
@@ -58,6 +59,11 @@ async def _form(
 
 
 def _fields(site: Site, way: Way) -> Iterator[Field]:
+    if way.is_rented:
+        provider = PROVIDERS[way.name]
+        yield Field("password", "Credential", help=f"Paste {provider.credential}.", control=Control.SECRET)
+        yield Field("options", "Options", hint="region=eu-central-1" if provider.needs_region else "NAME=VALUE …")
+        return
     for name, machine in site.machines.items():
         if way.has_devices:
             yield Field(NODE + name, f"Device that switches {name}", hint=way.place)

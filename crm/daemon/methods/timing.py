@@ -48,8 +48,11 @@ class TimingMethods(MemberMethods):
         self.handle("settings.step", self.step)
 
     async def reload(self, call: Call) -> dict[str, Any]:
-        """Use the timers, links and addresses of this node's vigil.toml on all members."""
-        call.only("force")
+        """Use the timers, links and addresses of this node's vigil.toml on all members.
+
+        `deadtime_ms` replaces the deadtime of that file.
+        """
+        call.only("force", "deadtime_ms")
         if self._busy.locked():
             raise ApiError(errors.CONFLICT, GOING_ON)
         if (await self.ask_messaging("status", {})).get("backend") == "corosync":
@@ -57,18 +60,22 @@ class TimingMethods(MemberMethods):
                 errors.REFUSED, "corosync has its own timers and links: change corosync.conf, then corosync-cfgtool -R"
             )
         details = {"by": str(call.peer), "node_name": self.node.settings.node_name}
-        work = self._reload(force=bool(call.params.get("force", False)))
+        work = self._reload(call.params.get("deadtime_ms"), force=bool(call.params.get("force", False)))
         answer: dict[str, Any] = await self.to_the_end("settings_reloaded", details, work)
         return answer
 
-    async def _reload(self, *, force: bool) -> dict[str, Any]:
+    async def _reload(self, deadtime_ms: int | None, *, force: bool) -> dict[str, Any]:
         self.check_all_there(None, force=force)
         members = self._group()
         await config("check", str(self._source()))  # else every member would report the same mistake
+        source = self._source()
+        if deadtime_ms is not None:
+            source, timers = self.node.settings.run_dir / GIVEN, json.dumps({"deadtime_ms": deadtime_ms})
+            await config("table", str(self._source()), "--output", str(source), "timers", timers)
         try:
-            text = await asyncio.to_thread(self._source().read_text, "utf-8-sig")
+            text = await asyncio.to_thread(source.read_text, "utf-8-sig")
         except (OSError, UnicodeDecodeError) as error:
-            raise ApiError(errors.FAILED, f"{self._source()} cannot be read: {error}") from None
+            raise ApiError(errors.FAILED, f"{source} cannot be read: {error}") from None
         told = await self._all("settings.prepare", members, {"text": text})
         self._check_alike(told)
         try:

@@ -32,7 +32,10 @@ COLOURS: Final = {"error": "bold red", "warning": "yellow", "ok": "green"}
 def setup(
     context: typer.Context,
     way: Annotated[
-        str, typer.Argument(metavar="[WAY]", help="plug, watchdog, ipmi, redfish, libvirt, proxmox, vmware or disk.")
+        str,
+        typer.Argument(
+            metavar="[WAY]", help="plug, watchdog, ipmi, redfish, libvirt, proxmox, vmware, disk, hetzner or aws."
+        ),
     ] = "",
     places: Annotated[
         list[str] | None,
@@ -40,12 +43,13 @@ def setup(
     ] = None,
     user: Annotated[str, typer.Option("--user", help="The user on the devices.")] = "",
     password: Annotated[str, typer.Option("--password", help="Its password. Other users can see it in ps.")] = "",
-    password_file: Annotated[str, typer.Option("--password-file", help="A file with the password.")] = "",
+    password_file: Annotated[str, typer.Option("--password-file", help="A file with the password or token.")] = "",
     option: Annotated[list[str] | None, typer.Option("--option", help="NAME=VALUE: a parameter of the agent.")] = None,
     arbiter: Annotated[str, typer.Option("--arbiter", help="HOST[:PORT] of the arbiter, as the third vote.")] = "",
     certificate: Annotated[str, typer.Option("--certificate", help="The file that vigil-arbiter add made.")] = "",
     disk: Annotated[str, typer.Option("--disk", help="An empty shared disk, for the third vote or for pills.")] = "",
     timeout_s: Annotated[int, typer.Option("--timeout", help="Seconds after which a watchdog resets its node.")] = 0,
+    deadtime_s: Annotated[int, typer.Option("--deadtime", help="For rented servers: the deadtime in seconds.")] = 0,
     test: Annotated[
         bool | None, typer.Option("--test/--no-test", help="Switch each other node off once. Default: ask.")
     ] = None,
@@ -70,6 +74,7 @@ def setup(
             certificate=fencing_setup.text_of(certificate),
             disk=disk,
             timeout_s=timeout_s,
+            deadtime_s=deadtime_s,
         )
         dialog = fencing_setup.Dialog(shell, fencing_setup.completed(shell, request), test)
     run_workflow.carry_out(dialog, dialog.plan, as_json=as_json)

@@ -73,6 +73,7 @@ def look(config: MessagingConfig, job: Job) -> dict[str, Any]:
         "vote_at": breaker.address or breaker.device,
         "ignores_quorum": rules.ignore or not breaker.master_wins,
         "corosync": config.corosync,
+        "vendor": _text(Path("/sys/class/dmi/id/sys_vendor")).strip(),
     }
 
 

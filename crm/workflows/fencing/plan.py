@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from crm.admin.editing.grammar.words import quote
-from crm.workflows.driver.plan import Action
+from crm.workflows.driver.plan import Action, Run
 from crm.workflows.fencing.ways import NotPossible
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
 
 HEAD_START_S: Final = 5
 """Delay of the first node's fencing, if both halves of a split may fence. That node then wins."""
@@ -50,6 +53,16 @@ class Plan:
     def changes(self) -> list[str]:
         """Sentences about all that changes. Empty if everything is as requested."""
         return [step.text for step in self.steps] + [statement.text for statement in self.statements]
+
+
+def step(text: str, change: Callable[[Target], object], stays: str) -> Action:
+    """Return an action that is not undone. `stays` says why."""
+
+    def make(run: Run) -> None:
+        change(run.target)
+        run.tell(f"done: {text}")
+
+    return Action(text, make, stays)
 
 
 def device(identity: str, agent: str, parameters: Mapping[str, str]) -> str:

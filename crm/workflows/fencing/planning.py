@@ -17,7 +17,7 @@ from crm.admin.verbs.target import read
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration
 from crm.forecast.review.command import Review
 from crm.workflows.driver import driver
-from crm.workflows.fencing import devices, survey, watchdogs
+from crm.workflows.fencing import devices, rented, survey, watchdogs
 from crm.workflows.fencing.plan import Plan, Statement
 from crm.workflows.fencing.survey import NOT_YET, Site
 from crm.workflows.fencing.ways import DISK, NotPossible, Request
@@ -32,6 +32,7 @@ OPTIONS: Final = {
     **{name: f"--{name}" for name in ("user", "password", "arbiter", "certificate", "disk")},
     "options": "--option",
     "timeout_s": "--timeout",
+    "deadtime_s": "--deadtime",
 }
 """The fields of a request that only some ways take."""
 _CHANGING_NAME: Final = re.compile(r"/dev/((sd|vd|xvd)[a-z]+\d*|nvme\d.*|dm-\d+)")
@@ -41,13 +42,15 @@ def plan(target: Target, request: Request, *, retry: bool = False) -> Plan:
     """Return the plan. Raise NotPossible with all problems. `retry`: accept a device that has failed its last test."""
     cib, way = read(target), request.way
     request = replace(request, places={spelled_in(cib, name): place for name, place in request.places.items()})
-    site = survey.look(target, {} if way.has_devices else request.places)
+    site = survey.look(target, request.places if way.uses_watchdogs else {})
     if problems := [*_of_request(site, request), *site.obstacles(way)]:
         raise NotPossible(NOT_YET, problems)
     present = read_configuration(cib, {}, int(time.time()))
     taken = {each.get("id", "") for each in cib.iterfind("configuration//*[@id]")}
     if way.has_devices:
         found = devices.plan(target, site, request, present, taken, retry=retry)
+    elif way.is_rented:
+        found = rented.plan(target, site, request, present, taken)
     elif way is DISK:
         found = watchdogs.by_pills(target, site, request, present, taken)
     else:
@@ -80,12 +83,13 @@ def _of_request(site: Site, request: Request) -> Iterator[str]:
             yield f"the way {request.way.name} takes no {option}"
     for name in sorted(request.places.keys() - site.machines.keys()):
         yield f"there is no node {name!r}; expected one of {', '.join(site.machines)}"
-    if not all(map(str.isprintable, (request.user, request.password, request.arbiter, *request.options.values()))):
+    password = "" if request.way.is_rented else request.password  # A provider's file may have several lines.
+    if not all(map(str.isprintable, (request.user, password, request.arbiter, *request.options.values()))):
         yield "a value has a line break or another control character"
     least, most = watchdogs.LEAST_TIMEOUT_S, watchdogs.MAX_TIMEOUT_S
     if request.timeout_s and not least <= request.timeout_s <= most:
         yield f"the timeout is {request.timeout_s} s; expected {least} to {most}"
-    for path in filter(None, (request.disk, *(() if request.way.has_devices else request.places.values()))):
+    for path in filter(None, (request.disk, *(request.places.values() if request.way.uses_watchdogs else ()))):
         if not re.fullmatch(r"/[^\s;,]+", path):
             yield f"{path!r} is not usable; expected the absolute path of one device"
     if _CHANGING_NAME.fullmatch(request.disk):

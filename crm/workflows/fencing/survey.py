@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.providers.table import PROVIDERS
 from crm.admin.verbs import quorum
 from crm.admin.verbs.fence import fencing
 from crm.config.releases import too_old
-from crm.workflows.fencing.ways import CONTROLLERS, DISK, HYPERVISORS, WATCHDOG, WAYS, NotPossible, Way
+from crm.workflows.fencing.ways import CONTROLLERS, DISK, HYPERVISORS, RENTED, WATCHDOG, WAYS, NotPossible, Way
 
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
@@ -28,7 +29,7 @@ class Machine:
     `watchdog`: the device that it would use. `fed`, `fed_ms`, `resets`: the watchdog of its vigil.toml. `softdog`: the
     kernel's own watchdog is the device, and is not loaded at each start yet. `pill_disks`: those that it watches.
     `vote_at`: the place of its arbiter or quorum disk. `module`: the kernel module of its hardware watchdog, unless
-    that is loaded at each start already.
+    that is loaded at each start already. `vendor`: its maker, as its firmware says.
     """
 
     agents: Sequence[str] = ()
@@ -46,6 +47,7 @@ class Machine:
     ignores_quorum: bool = False
     corosync: bool = False
     module: str = ""
+    vendor: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +82,8 @@ class Site:
 
     def offers(self) -> list[Offer]:
         """Return all ways. Those that fit these machines come first, and those that cannot work last."""
-        fitting = [*(HYPERVISORS if self.virtual else ()), *(CONTROLLERS if self._has_controllers else ())]
+        fitting = [way for way in RENTED if self._is_rented_from(way)] or [*(HYPERVISORS if self.virtual else ())]
+        fitting += CONTROLLERS if self._has_controllers else ()
         fitting += [WATCHDOG] if self.has_third_vote else []
         found = (Offer(way, self.obstacles(way), self._remark(way)) for way in WAYS.values())
         return sorted(found, key=lambda each: (bool(each.obstacles), each.way not in fitting))
@@ -89,7 +92,13 @@ class Site:
     def _has_controllers(self) -> bool:
         return all(each.controller for each in self.machines.values())
 
+    def _is_rented_from(self, way: Way) -> bool:
+        return all(each.vendor == PROVIDERS[way.name].vendor for each in self.machines.values())
+
     def _remark(self, way: Way) -> str:
+        if way.is_rented:
+            looks = "The nodes look like such servers." if self._is_rented_from(way) else ""
+            return f"{looks} It needs {PROVIDERS[way.name].credential}.".lstrip()
         if way in CONTROLLERS:
             return "Each node has a controller." if self._has_controllers else "Not every node reports a controller."
         if way in HYPERVISORS:
@@ -101,8 +110,8 @@ class Site:
 
 def _obstacles(way: Way, machine: Machine) -> Iterator[str]:
     if way.agent and way.agent not in machine.agents:
-        yield f"{way.agent} is missing; install the package fence-agents"
-    if way.has_devices:
+        yield f"{way.agent} is missing; {'upgrade Vigil' if way.is_rented else 'install the package fence-agents'}"
+    if not way.uses_watchdogs:
         return
     if machine.corosync:
         yield "corosync does the messaging, so use SBD's own daemon"

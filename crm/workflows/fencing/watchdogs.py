@@ -6,7 +6,7 @@ The timeouts are a matter of availability, not of safety. The others always wait
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,8 +16,8 @@ from crm.admin.verbs.replicas import catching_up
 from crm.config.tables import TIE_BREAKER, WATCHDOG
 from crm.config.watchdog import LEAST_TIMEOUT_MS
 from crm.core.fencing.configuration import FenceConfiguration
-from crm.workflows.driver.plan import Action, Run
-from crm.workflows.fencing.plan import Plan, Statement, Trial, device, free_id
+from crm.workflows.driver.plan import Action
+from crm.workflows.fencing.plan import Plan, Statement, Trial, device, free_id, step
 from crm.workflows.fencing.survey import EXCLUSIVE, NOT_YET, Site
 from crm.workflows.fencing.ways import DISK, NotPossible, Request
 from fencing.devices import DEFAULT_TIMEOUT_MS
@@ -51,7 +51,7 @@ def by_quorum(target: Target, site: Site, request: Request, present: FenceConfig
         values = {name: {"device": each.watchdog, **rules} for name, each in machines.items()}
         text = f"Start the watchdogs: a node that hangs, or has no quorum, resets itself after {timeout_ms / 1000:g} s."
         steps.append(
-            _step(text, lambda cluster: cluster.call("fencing.equip", table=WATCHDOG, values=values), _WATCHDOG_STAYS)
+            step(text, lambda cluster: cluster.call("fencing.equip", table=WATCHDOG, values=values), _WATCHDOG_STAYS)
         )
     elif timeout_ms > LEAST_TIMEOUT_MS and not request.timeout_s:
         warnings.append(
@@ -82,22 +82,23 @@ def _third_vote(target: Target, site: Site, request: Request) -> Iterator[Action
     pings = any(each.tie_breaker == "ping" for each in machines)
     instead = ", instead of the ping node" if pings else ""
     if not place and pings:
-        yield _step(
-            f"Let the majority decide{instead}.",
-            partial(_use_vote, site, {"type": "none"}, ""),
-            "The ping node does not return by itself, because all nodes must count the same votes.",
-        )
+        yield drop_ping_node(site, f"Let the majority decide{instead}.")
     elif not place or all(each.vote_at == place for each in machines):
         if trouble := _vote_trouble(target):
             raise NotPossible(NOT_YET, [trouble])
     elif request.arbiter:
         _check_arbiter(target, site, request)
         use = partial(_use_vote, site, {"type": "arbiter", "address": place}, request.certificate)
-        yield _step(f"Use the arbiter {place} as the third vote{instead}.", use, _VOTE_STAYS)
+        yield step(f"Use the arbiter {place} as the third vote{instead}.", use, _VOTE_STAYS)
     else:
         yield from _disk_steps(site, place, _on_all(target, site.machines, "disk", disk=place), "vote", 0)
         use = partial(_use_vote, site, {"type": "qdisk", "device": place}, "")
-        yield _step(f"Use {place} as the third vote{instead}.", use, _VOTE_STAYS)
+        yield step(f"Use {place} as the third vote{instead}.", use, _VOTE_STAYS)
+
+
+def drop_ping_node(site: Site, text: str) -> Action:
+    stays = "The ping node does not return by itself, because all nodes must count the same votes."
+    return step(text, partial(_use_vote, site, {"type": "none"}, ""), stays)
 
 
 def arbiter_commands(cluster: str, address: str) -> tuple[str, ...]:
@@ -156,7 +157,7 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
     timing = times.derive(made_s or timeout_s, found[site.here]["wait_s"] or None)
     steps = [*_disk_steps(site, path, found, "pills", timeout_s), *_modules(site)]
     steps += (
-        _step(
+        step(
             f"Start vigil-sbd on {name}, with {each.watchdog}.",
             partial(_prepare, name, "watch", disk=path, watchdog=each.watchdog),
             _WATCHDOG_STAYS,
@@ -187,7 +188,7 @@ def _disk_steps(site: Site, path: str, found: Mapping[str, Any], use: str, timeo
 
     _need_same(path, found)
     if not found[site.here][use]:
-        yield _step(
+        yield step(
             f"Prepare {path}, which has no data, and check that all nodes see the same disk.",
             make,
             f"What was written to {path} stays, because the set-up erases no disk.",
@@ -202,13 +203,13 @@ def _need_same(path: str, found: Mapping[str, Any]) -> None:
 def _modules(site: Site) -> Iterator[Action]:
     for name, machine in site.machines.items():
         if machine.softdog:
-            yield _step(
+            yield step(
                 f"Load the kernel's own watchdog (softdog) on {name}, also after a boot.",
                 partial(_prepare, name, "softdog"),
                 "softdog stays where it is loaded, because it does nothing until a program uses it.",
             )
         elif machine.module:
-            yield _step(
+            yield step(
                 f"Load the watchdog's driver ({machine.module}) on {name} after each boot.",
                 partial(_prepare, name, "driver", watchdog=machine.watchdog),
                 "The watchdog's driver is still loaded after each boot. It does nothing until a program uses it.",
@@ -222,26 +223,18 @@ def _doubts(site: Site) -> Iterator[str]:
         yield "no watchdog resets a virtual machine while its host has paused it. If that can happen, fence by the host"
 
 
-def _step(text: str, change: Callable[[Target], object], stays: str) -> Action:
-    def make(run: Run) -> None:
-        change(run.target)
-        run.tell(f"done: {text}")
-
-    return Action(text, make, stays)
-
-
-def _prepare(node: str, step: str, target: Target, **job: object) -> None:
+def _prepare(node: str, name: str, target: Target, **job: object) -> None:
     try:
-        target.call("fencing.prepare", node=node, step=step, **job)
+        target.call("fencing.prepare", node=node, step=name, **job)
     except ApiError as error:
         raise NotPossible("the set-up has stopped, and can be repeated", [f"{node}: {error.message}"]) from None
 
 
-def _on_all(target: Target, nodes: Iterable[str], step: str, **job: str) -> dict[str, Any]:
+def _on_all(target: Target, nodes: Iterable[str], name: str, **job: str) -> dict[str, Any]:
     found, problems = {}, []
     for node in nodes:
         try:
-            found[node] = target.call("fencing.inspect", node=node, step=step, **job)
+            found[node] = target.call("fencing.inspect", node=node, step=name, **job)
         except ApiError as error:
             problems.append(f"{node}: {error.message}")
     if problems:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from agents.common.ipc import errors
+from agents.providers.table import FENCE_AGENT, PROVIDERS
 from crm.admin.verbs.problems import VerbError
 from fencing.libvirt_hosts import NAME as ROAMING
 
@@ -53,6 +54,15 @@ class Way:
     def has_devices(self) -> bool:
         """Whether each node has a device of its own."""
         return bool(self.place)
+
+    @property
+    def is_rented(self) -> bool:
+        """Whether a provider switches the nodes."""
+        return self.name in PROVIDERS
+
+    @property
+    def uses_watchdogs(self) -> bool:
+        return not self.has_devices and not self.is_rented
 
     def agent_for(self, parameters: Mapping[str, str]) -> str:
         return self.roaming if self.roaming and "hosts" in parameters else self.agent
@@ -102,7 +112,11 @@ HYPERVISORS: Final = (
         https=True,
     ),
 )
-WAYS: Final = {way.name: way for way in (PLUG, WATCHDOG, *CONTROLLERS, *HYPERVISORS, DISK)}
+RENTED: Final = tuple(
+    Way(each.name, f"Rented servers of {each.title}", FENCE_AGENT, takes=("password", "options", "deadtime_s"))
+    for each in PROVIDERS.values()
+)
+WAYS: Final = {way.name: way for way in (PLUG, WATCHDOG, *CONTROLLERS, *HYPERVISORS, DISK, *RENTED)}
 
 
 def named(name: str) -> Way:
@@ -127,8 +141,9 @@ def pairs(words: Iterable[str], expected: str) -> dict[str, str]:
 class Request:
     """What a person asks for.
 
-    `places`: by node, its fence device, or else its watchdog. `options`: more parameters of the agent. `certificate`:
-    the text of the arbiter's file. `timeout_s`: that of the watchdogs; 0 lets the set-up choose.
+    `places`: by node, its fence device, its rented server, or else its watchdog. `options`: more parameters of the
+    agent. `certificate`: the text of the arbiter's file. `timeout_s`: that of the watchdogs. For it and for
+    `deadtime_s`, 0 lets the set-up choose.
     """
 
     way: Way
@@ -140,3 +155,4 @@ class Request:
     certificate: str = field(default="", repr=False)
     disk: str = ""
     timeout_s: int = 0
+    deadtime_s: int = 0

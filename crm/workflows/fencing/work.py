@@ -74,7 +74,7 @@ def _line(request: Request, *, test: bool) -> str:
     options = (
         *(("--user", request.user), ("--password-file", request.password and "FILE"), ("--disk", request.disk)),
         *(("--arbiter", request.arbiter), ("--certificate", request.certificate and "FILE")),
-        ("--timeout", str(request.timeout_s or "")),
+        *(("--timeout", str(request.timeout_s or "")), ("--deadtime", str(request.deadtime_s or ""))),
         *(("--option", f"{name}={secrecy.shown(name, value)}") for name, value in request.options.items()),
     )
     words = (*map("=".join, request.places.items()), *(word for each in options if each[1] for word in each))

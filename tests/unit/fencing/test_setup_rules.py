@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 import subprocess
 import sys
 from contextlib import suppress
@@ -11,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from crm import config
-from crm.config.tables import TIE_BREAKER, WATCHDOG, with_table
+from crm.config.tables import TIE_BREAKER, TIMERS, WATCHDOG, with_table
 from crm.workflows.fencing import machine, ways
 from crm.workflows.fencing.survey import Machine, Site
 from crm.workflows.fencing.watchdogs import LEAST_TIMEOUT_S
@@ -73,6 +74,25 @@ def test_the_way_that_fits_comes_first() -> None:
     assert Site("web", "a", dict.fromkeys("ab", plain)).offers()[0].way is ways.PLUG
     offers = Site("web", "a", dict.fromkeys("abc", plain)).offers()
     assert [each.way.name for each in offers if not each.obstacles] == ["watchdog", "plug"]
+
+
+def test_the_provider_of_the_servers_comes_first() -> None:
+    rented = Machine(agents=(ways.PLUG.agent, ways.RENTED[0].agent), vendor="Amazon EC2")
+    assert Site("web", "a", dict.fromkeys("ab", rented), virtual=True).offers()[0].way.name == "aws"
+
+
+@pytest.mark.parametrize(
+    ("timers", "initdead_ms"),
+    [
+        ("", 15_000),
+        ("failover_ms = 500", 15_000),
+        ("deadtime_ms = 900\nwarntime_ms = 500\ninitdead_ms = 60000", 60_000),
+    ],
+)
+def test_a_new_deadtime_replaces_the_times_that_follow_from_it(timers: str, initdead_ms: int, tmp_path: Path) -> None:
+    text = with_table(re.sub(r"(?s)(\[timers\]\n).*?\n(?=\[)", rf"\1{timers}\n", PING), TIMERS, {"deadtime_ms": 5000})
+    found = resolved(text, tmp_path).timers
+    assert (found.deadtime_ms, found.warntime_ms, found.initdead_ms) == (5000, 2500, initdead_ms)
 
 
 def test_a_place_is_read_or_refused() -> None:
