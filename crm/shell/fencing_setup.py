@@ -65,10 +65,14 @@ def _usage(site: Site, way: Way) -> str:
 
 def completed(shell: Shell, request: Request) -> Request:
     """Return the request with a person's answers for what it lacks."""
+    if not can_ask(shell):
+        return request
+    return _with_account(shell, request) if request.way.is_rented else _with_places(shell, request)
+
+
+def _with_places(shell: Shell, request: Request) -> Request:
     way = request.way
-    if way.is_rented:
-        return _with_account(shell, request) if can_ask(shell) and not request.password else request
-    if not can_ask(shell) or (request.places if way.has_devices else request.arbiter or request.disk):
+    if request.places if way.has_devices else request.arbiter or request.disk:
         return request
     site = survey.look(shell.live, request.places)
     if site.obstacles(way) or (way is ways.WATCHDOG and site.has_third_vote):
@@ -91,6 +95,8 @@ def completed(shell: Shell, request: Request) -> Request:
 
 
 def _with_account(shell: Shell, request: Request) -> Request:
+    if request.password:
+        return request
     provider, options = PROVIDERS[request.way.name], dict(request.options)
     password = _typed(shell, f"Paste {provider.credential} (Enter for the stored one):", secret=True)
     if password and provider.needs_region and "region" not in options:
