@@ -35,7 +35,7 @@ def test_a_server_is_switched_off_and_on_and_keeps_only_its_own_labels(mock):
     before = [dict(each.labels) for each in mock.project.machines]
     assert (act(mock, "monitor"), act(mock, "status")) == (agent.OK, agent.OK)
     assert (act(mock, "off"), mock.power("n2"), act(mock, "status")) == (agent.OK, State.OFF, agent.IS_OFF)
-    assert (act(mock, "on"), mock.power("n2")) == (agent.OK, State.RUNNING)
+    assert (act(mock, "on"), mock.power("n2")) == (agent.OK, State.ON)
     assert [each.labels for each in mock.project.machines] == before
 
 
@@ -51,7 +51,7 @@ def test_a_copy_of_the_configuration_on_another_machine_switches_nothing(mock):
     for action in ("off", "monitor"):
         with pytest.raises(ValueError, match="none of the device's servers"):
             act(mock, action, ["10.77.0.99"])
-    assert mock.power("n2") is State.RUNNING
+    assert mock.power("n2") is State.ON
 
 
 def test_a_server_that_the_provider_does_not_know_is_not_off(mock):
