@@ -138,6 +138,13 @@ def test_a_program_that_ends_with_success_at_once_is_a_loop_and_no_worker(node):
     assert node.do("stop", "empty") == GOOD
 
 
+def test_a_pause_between_such_runs_does_not_hide_the_loop(node):
+    node.install({"paused.service": "[Service]\nExecStart=/bin/true\nRestartSec=1100ms\n" + ALWAYS})
+    node.do("start", "paused")
+    assert "ends at once" in node.failure("paused", "at once")
+    assert node.do("stop", "paused") == GOOD
+
+
 def test_a_loop_of_restarts_by_a_script_is_a_failure(node):
     node.install({"looped.service": DAEMON})
     assert node.do("start", "looped") == GOOD

@@ -11,6 +11,8 @@ as a new `InvocationID`. It may be a person's, or that of `Upholds=`, `OnFailure
 Workers of a queue end after each batch, and rely on `Restart=always`. Those restarts do not count. systemd forgets the
 result of a run when the next one begins, so the last end that a monitor has seen stands for the others. A worker
 may also be the resource's own unit. Then systemd restarts it only after a success (`agents.runner.systemd.workers`).
+A daemon with `Restart=always` looks the same if it ends with success at its start. Only the length of its runs tells
+it, because `RestartSec=` can put any time between them.
 """
 
 from __future__ import annotations
@@ -22,7 +24,11 @@ from agents.runner.systemd import parts as unit_parts
 from agents.runner.systemd import workers
 from agents.runner.systemd.parts import Properties, Shown
 
-PROPERTIES: Final = ("InvocationID", "NRestarts", "ExecMainCode", "ConditionResult", "Restart", workers.FORCED)
+_BEGAN, _ENDED = "ExecMainStartTimestampMonotonic", "ExecMainExitTimestampMonotonic"
+PROPERTIES: Final = (
+    *("InvocationID", "NRestarts", "ExecMainCode", "ConditionResult", "Restart"),
+    *(workers.FORCED, _BEGAN, _ENDED),
+)
 WINDOW_S: Final = 300
 MAX_RESTARTS: Final = 10
 """So many restarts of one unit within `WINDOW_S` are a failure, whoever has ordered them."""
@@ -52,6 +58,8 @@ class _Runs:
     since_s: float
     """When this invocation was first seen."""
     has_ended_well: bool = False
+    ends_at_once: bool = False
+    """Whether it is a worker, and the last run whose length is known was too short for a batch."""
     restarts: list[float] = field(default_factory=list)
     crashes: dict[str, float] = field(default_factory=dict)
 
@@ -62,7 +70,9 @@ class _Runs:
         new = min(max(automatic, 1), MAX_RESTARTS) if invocation != self.invocation else 0
         if awaits_restart(unit):
             self.has_ended_well = unit.get("Result") == "success"
-        if automatic and self._works_in_batches(unit, (now_s - self.since_s) / automatic):
+        if workers.restarts_only_after_success(unit):
+            self._measure(unit, now_s)
+        if automatic and not self.ends_at_once and self._works_in_batches(unit, (now_s - self.since_s) / automatic):
             new = 0
         if invocation != self.invocation:  # The counter rises a moment earlier.
             self.invocation, self.by_systemd, self.since_s = invocation, _restarts(unit), now_s
@@ -72,6 +82,16 @@ class _Runs:
         if awaits_restart(unit) and unit.get("Result") != "success":
             self.crashes.setdefault(invocation, now_s)
         return automatic
+
+    def _measure(self, unit: Properties, now_s: float) -> None:
+        """Note the length of a worker's run. One batch of real work excuses the empty runs before it."""
+        began_s, ended_s = (int(unit.get(each) or 0) / 1e6 for each in (_BEGAN, _ENDED))
+        if not began_s:
+            return
+        if (ended_s if ended_s >= began_s else now_s) - began_s >= MIN_BATCH_S:
+            self.restarts, self.ends_at_once = [] if self.ends_at_once else self.restarts, False
+        elif rests(unit):
+            self.ends_at_once = True
 
     def _works_in_batches(self, unit: Properties, interval_s: float) -> bool:
         if self.has_ended_well or unit.get("Restart") == "on-success" or workers.restarts_only_after_success(unit):
@@ -151,6 +171,8 @@ class Watch:
             return f"has ended, and systemd restarts it (Restart={unit.get('Restart')})"
         if len(runs.crashes) >= MAX_CRASHES:
             return f"has crashed {len(runs.crashes)} times in {WINDOW_S // 60} minutes"
+        if len(runs.restarts) >= MAX_RESTARTS and runs.ends_at_once:
+            return f"was restarted {len(runs.restarts)} times in {WINDOW_S // 60} minutes, because it ends at once"
         if len(runs.restarts) >= MAX_RESTARTS:
             return f"was restarted {len(runs.restarts)} times in {WINDOW_S // 60} minutes, not by the cluster"
         return ""

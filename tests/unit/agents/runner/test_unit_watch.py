@@ -90,3 +90,27 @@ def test_a_part_that_was_never_started_is_not_taken_for_a_skipped_one(tried, dea
         "ConditionTimestampMonotonic": tried,
     }
     assert parts.dead("a.target", {"a.target": {"Id": "a.target", "Wants": "b.service"}, "b.service": part}) == dead
+
+
+def loop_faults(pause_s, lengths_s):
+    """Monitor a worker in each of its pauses, and return the reasons."""
+    watch, began_s, found = Watch("job.service"), 100.0, []
+    for run, length_s in enumerate(lengths_s):
+        unit = {"ActiveState": "activating", "SubState": "auto-restart", "Result": "success", "Restart": "no"}
+        unit |= {"RestartForceExitStatus": "0", "InvocationID": str(run), "NRestarts": str(run)}
+        unit["ExecMainStartTimestampMonotonic"] = str(int(began_s * 1e6))
+        unit["ExecMainExitTimestampMonotonic"] = str(int((began_s + length_s) * 1e6))
+        began_s += length_s + pause_s
+        found.append(watch.judge({"job.service": unit}, began_s - pause_s / 2))
+    return {each.reason for each in found if each}
+
+
+@pytest.mark.parametrize("pause_s", [0.1, 2, 5, 20])
+def test_a_daemon_that_ends_with_success_at_once_fails_whatever_its_pause(pause_s):
+    (reason,) = loop_faults(pause_s, [0.2] * (MAX_RESTARTS + 1))
+    assert "ends at once" in reason
+
+
+@pytest.mark.parametrize(("pause_s", "lengths_s"), [(2, [7] * 50), (2, [0.2, 0.2, 0.2, 7] * 20), (60, [0.2] * 50)])
+def test_a_worker_with_real_batches_or_long_pauses_does_not(pause_s, lengths_s):
+    assert not loop_faults(pause_s, lengths_s)
