@@ -156,7 +156,7 @@ class HealthAlerts:
         now_ms, version, about = clock.epoch_ms(), node.cib.version, await self._overview()
         document = await node.cib.reader.read(xml.to_bytes)
         about["busy"] |= node.cib.version != version
-        about["incidents"] = list(self._incidents.current())
+        about["incidents"] = self._narrator.followed
         answer = await node.policy.survey(document + b"\0" + json.dumps(about).encode(), now_ms // 1000)
         if answer is None or node.controller.view is not view:
             return False

@@ -80,7 +80,7 @@ class HealthSnapshot:
     quorate: bool = True
     idle: bool = True
     fates: tuple[Fate, ...] = ()
-    """One for each open incident whose fault the cluster would see now. The others cannot end."""
+    """One for each open incident or awaited finding whose fault the cluster would see now. The others cannot end."""
     some_away: bool = False
     """Whether a node is off or in standby."""
     some_leave: bool = False

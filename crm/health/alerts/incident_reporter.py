@@ -4,6 +4,7 @@ Theory of operation. The DC compares each picture of the health with the current
 services. Any other finding is told when it has lasted for a while, and again when it becomes worse. What planned work
 or another finding explains is told only if it lasts for `PLANNED_MS`. Each identity has an incident of its own, which
 ends only with the evidence in the picture. An accepted finding keeps its incident, and is silent.
+A check that has no result for a while repairs nothing, so the long wait for its finding goes on meanwhile.
 A double run is told at once, because the cluster usually ends it before the next picture.
 A part of the cluster without quorum tells only that, and a shutdown that is held up.
 
@@ -13,7 +14,7 @@ This class reads no clock. Its times are milliseconds since the epoch.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -26,10 +27,11 @@ from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span
 from crm.health.codes import Code
 from crm.health.finding import Identity
 from crm.health.remedy import Remedy, Step
-from crm.health.row import After, Evidence, Level
+from crm.health.row import After, Evidence, Level, Patience
 
 LONGEST_MS: Final = 2 * PLANNED_MS
 """Time after which a problem is told, although nodes keep leaving and returning."""
+_AWAITED: Final = (Patience.LONG, Evidence.CHECK)
 _PROVEN: Final = (Evidence.CLUSTER, Evidence.CHECK, Evidence.ANSWER, Evidence.OPERATION)
 """Any other evidence is only silence, and an agent or daemon that has just started needs time to find the fault."""
 
@@ -44,6 +46,13 @@ class IncidentReporter:
         self._gaps = gaps
         self._outages = Outages(incidents, gaps, self.work, self.timers)
         self._double_runs: dict[Problem, int] = {}
+        self._awaited: set[Identity] = set()
+        """The findings of checks that have a long patience, are not told yet, and were not seen repaired."""
+
+    @property
+    def followed(self) -> list[Identity]:
+        """The findings whose fates the next picture has to have."""
+        return sorted({*self._incidents.current(), *self._awaited})
 
     def on_double_run(self, service: str, text: str, at_ms: int) -> None:
         """Note that a service was found on several nodes. The next picture opens its incident."""
@@ -52,6 +61,7 @@ class IncidentReporter:
 
     def pause(self) -> None:
         """Forget how long problems have lasted, because this node does not look at them for now."""
+        self._awaited = set()
         self.timers.pause()
         self.work.pause()
 
@@ -124,12 +134,24 @@ class IncidentReporter:
         current = self._incidents.current()
         news = [each for each in problems if self._is_news(each, current) and not self._outages.tells(each, picture)]
         since = {each: self._since_ms(each) for each in news}
+        self._keep_waiting(news, {each.identity for each in (*problems, *picture.fates)})
         due = {each for each in news if self._is_due(each, since[each], picture.idle)}
         # Two nodes do not find one fault in the same second.
         together = {each.identity.coarse for each in due}
         for each in news:
             if each in due or (each.identity.coarse in together and not each.expected):
                 yield self._new(each, since[each])
+
+    def _keep_waiting(self, news: Sequence[Problem], known: Collection[Identity]) -> None:
+        """Keep the time of the findings that are out of sight. `known`: those that are present or repaired.
+
+        A node that is off has no results. Nor has any unit after a change of the mirrored folders, until it is checked.
+        """
+        unseen = self._awaited.difference(known)
+        for key in unseen:
+            self.timers.since("present", key)
+        keys = (each.identity for each in news)
+        self._awaited = unseen | {key for key in keys if (key.row.patience, key.row.evidence) == _AWAITED}
 
     def _is_news(self, problem: Problem, current: dict[Identity, Incident]) -> bool:
         last = current.get(problem.identity)

@@ -337,3 +337,20 @@ def test_a_service_that_does_not_return_holds_up_the_others_only_for_a_while(
     dc, picture = after_a_power_cut(), three("up", "up", state, idle=idle)
     assert dc.tells(picture, seconds - 1) == []
     assert dc.tells(picture, 1) == ["a runs again after 10 s, on n1. b runs again after 30 s, on n1."]
+
+
+DIFFERENCE = Problem("nodes-differ", "app", "warning", "crl.pem differs.", expected=True, item="/etc/crl.pem")
+
+
+def test_a_check_without_a_result_does_not_begin_the_long_wait_again() -> None:
+    dc, differing = Member(), replace(GOOD, problems=(DIFFERENCE,))
+    assert dc.tells(differing, 600) == dc.tells(GOOD, 5, observes=False) == dc.tells(differing, 290) == []
+    assert dc.narrator.followed == [DIFFERENCE.identity]
+    assert dc.tells(differing, 10) == ["crl.pem differs."]
+
+
+def test_a_repair_that_was_seen_begins_the_long_wait_again() -> None:
+    dc, differing = Member(), replace(GOOD, problems=(DIFFERENCE,))
+    dc.tells(differing, 600)
+    dc.tells(replace(GOOD, fates=(Fate(DIFFERENCE.identity),)), 1, observes=False)
+    assert not dc.narrator.followed and dc.tells(differing, 890) == []
