@@ -44,6 +44,8 @@ class Dialog:
         shell, offer = self.shell, work.offer
         for line in (*work.facts, *([f"Proposed command:  {offer.line}"] if offer else [])):
             shell.warn(line)
+        if offer and shell.preview:
+            shell.warn("The plan below is that of your command. For that of the proposed one, add --as-proposed.")
         if offer is None or shell.force or shell.preview or not _has_person():
             return None
         if (answer := shell.ask("Use the proposed command? With no, yours is carried out. [y/N] ")) is None:
