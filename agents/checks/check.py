@@ -13,7 +13,7 @@ from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import written_path
 
 _CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
-_PLACES: Final = ("written", "chosen", "follows", "dispensable")
+_PLACES: Final = ("written", "chosen", "follows", "dispensable", "generated")
 MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
 SCRIPTS: Final = (".py", ".sh", ".js", ".mjs", ".jar", ".rb", ".pl", ".php", ".dll")
 """The endings of files that an interpreter runs."""
@@ -73,6 +73,8 @@ class Result:
     """The marks of `agents.checks.settings`, by path."""
     settings_since_s: int | None = None
     """The time of this node's first look at them. 0: it could not note that. None: it does not compare settings."""
+    generated: Sequence[str] = ()
+    """The settings that a package has generated on this node (`agents.checks.generated_files`)."""
     written: Sequence[str] = ()
     """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there."""
     contents: Mapping[str, str] = field(default_factory=dict)

@@ -19,6 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
+from agents.checks import generated_files
 from agents.checks.check import Check, Result, is_in, stamps
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
@@ -104,7 +105,10 @@ def judged(
     basis = ascii((settings.digest, sorted(watched.items()), versions, int(time.time()) // REPEAT_S, bool(comes_later)))
     obstacles = [each for test in tests for each in _tried(test, notes, basis, settings, comes_later)]
     missing = (path for path in named if obstacles and not os.path.exists(path))
-    return Result(obstacles, stamps=watched | stamps(*missing), settings=marks, settings_since_s=since_s)
+    generated = generated_files.among(settings, notes)
+    return Result(
+        obstacles, stamps=watched | stamps(*missing), settings=marks, settings_since_s=since_s, generated=generated
+    )
 
 
 def _tried(

@@ -56,6 +56,12 @@ def setting_differences(marks: Digests, since_s: Collection[int] = ()) -> Iterat
             yield path, [node for node, words in seen.items() if words[0] == ABSENT], not is_old
 
 
+def generated_everywhere(generated: Iterable[Collection[str]]) -> set[str]:
+    """Return the files that a package has made on each node. They differ by design."""
+    each_node = [set(each) for each in generated]
+    return set.intersection(*each_node) if each_node else set()
+
+
 def is_listed(path: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(path, each) for each in patterns)
 

@@ -261,7 +261,10 @@ def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
         for path, lacking, is_new in node_comparison.setting_differences(marks, since_s)
         if path not in told
     }
+    own = node_comparison.generated_everywhere(each.generated for each in able.values())
     for path, (lacking, is_new) in found.items():
+        if path in own and not is_new:
+            continue
         cause = f"{path} differs between the nodes" + (f": it is missing on {' and '.join(lacking)}" if lacking else "")
         code = Unmet.NODES_DIFFER if is_new or path in scripts else Unmet.FILES_DIFFER
         yield HostProblem(code, cause, "to compare", command_line(("crm", "cluster", "diff", path)), path)

@@ -1,5 +1,6 @@
 """Settings are compared between real folders, and tested by real programs."""
 
+import gzip
 import json
 import os
 import random
@@ -7,16 +8,22 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 import pytest
 from test_condition_findings import NOW, SHOP, cluster, given_to, overview, problems
 
-from agents.checks import config_test, node_comparison, notes
+from agents.checks import config_test, generated_files, node_comparison, notes
 from agents.checks.check import Check, Result, Topic, stamps
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.settings import Settings
+from crm.health.alerts.selection import picture_of
+from crm.health.checks.check_schedule import CheckSchedule
+from crm.health.checks.member_results import MemberResults, rows_of
+from crm.health.checks.required_checks import checks_of
+from crm.health.finding import Identity
 from crm.health.status.read import read
 
 USER = str(os.getuid())
@@ -200,3 +207,54 @@ def test_mariadb_judges_its_options_with_its_installed_plugins(open_folder, line
 def test_redis_judges_its_settings_without_a_start(open_folder, line, fails):
     (open_folder / "redis.conf").write_text(f"port 0\n{line}\n")
     assert of_database("redis", config=str(open_folder / "redis.conf")) == [Unmet.TEST_FAILED] * fails
+
+
+def test_a_mirror_for_another_service_hides_a_difference_without_counting_as_its_repair():
+    rounds, board = CheckSchedule(), MemberResults()
+    cib = cluster(f"{SHOP}primitive files ocf:vigil:Folders params paths=/srv/other\n")
+    for node in ("n1", "n2"):
+        rounds.use(checks_of(cluster(), node), 300_000, 0)
+        rounds.on_result(rounds.entries[Topic.UNIT, "app"], Result(settings={"/etc/a": node}, settings_since_s=0), 0)
+        rounds.use(checks_of(cib, node), 300_000, 0)
+        board.post(node, rows_of(rounds, 0), 0)
+    told = Identity("nodes-differ", "app", "", "nodes-differ", "/etc/a")
+    picture = picture_of(cib, {**overview(cib), "conditions": board.described(0)}, NOW, [told])
+    assert told not in [each.identity for each in (*picture.problems, *picture.fates)]
+
+
+@pytest.mark.parametrize(
+    ("generated", "mark", "severities"),
+    [(["n1", "n2"], "2", []), (["n1"], "2", ["notice"]), (["n1", "n2"], "2 3 f", ["warning"])],
+)
+def test_a_file_that_a_package_has_generated_on_each_node_is_no_notice(generated, mark, severities):
+    results = {
+        node: Result(settings={"/etc/a": own}, settings_since_s=NOW, generated=["/etc/a"] * (node in generated))
+        for node, own in (("n1", "1"), ("n2", mark))
+    }
+    found = read(cib := cluster(), overview(cib, **results), NOW).verdict.findings
+    assert [each.severity for each in found if each.code == "nodes-differ"] == severities
+
+
+def test_the_log_and_the_scripts_of_dpkg_tell_the_generated_files(tmp_path):
+    etc, info, log = (tmp_path / each for each in ("etc", "var/lib/dpkg/info", "var/log"))
+    for each in (etc, info, log):
+        each.mkdir(parents=True)
+    configured_s = time.mktime((2020, 5, 4, 3, 2, 10, 0, 0, -1))
+    ages_s = {"secret": 1.5, "edited.conf": 60, "own.pem": 60, "renewed.pem": 60, "shipped.pem": -999}
+    for name, age_s in ages_s.items():
+        (etc / name).write_text("-----BEGIN KEY" if name.endswith(".pem") else name)
+        os.utime(etc / name, (0, configured_s + age_s))
+    lines = "2020-05-04 03:02:10 configure shop:all 1 <none>\n2020-05-04 03:02:11 status installed shop:all 1\n"
+    (log / "dpkg.log.2.gz").write_bytes(gzip.compress(lines.encode()))
+    (log / "dpkg.log.3.gz").write_bytes(b"damaged")
+    (info / "shop.postrm").write_text(f"rm -f {etc}/renewed.pem '{etc}/edited.conf' {etc}/shipped.pem")
+    (info / "shop.list").write_text(f"{etc}/shipped.pem\n")
+    remembered = Notes()
+
+    def found():
+        return [Path(each).name for each in generated_files.among(Settings().add([str(etc)]), remembered, tmp_path)]
+
+    assert found() == ["renewed.pem", "secret"]
+    (log / "dpkg.log.2.gz").unlink()
+    (etc / "renewed.pem").write_text("-----BEGIN KEY of a person")
+    assert found() == ["secret"]
