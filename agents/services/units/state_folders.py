@@ -27,8 +27,7 @@ from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from fnmatch import fnmatchcase
-from functools import cache, cached_property, partial
+from functools import cached_property, partial
 from itertools import islice
 from pathlib import Path
 from typing import Final
@@ -37,7 +36,6 @@ from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.replaced_programs import processes_in
 from agents.checks.settings import digest_of
 from agents.services.units import dispensable
-from agents.services.units.dispensable import LOGS, is_scratch_name
 from agents.services.units.facts import Place
 from agents.services.units.rights import Rights, account_of, name_of
 from agents.services.units.settings import UnitSettings
@@ -45,6 +43,7 @@ from agents.services.units.writes.ledger import UNKNOWN_USER, Written
 from agents.services.units.writes.places import OF_MANY, place_of, widest_first
 from agents.storage.mirror import embedded_databases, mounts
 from agents.storage.mirror.scope import Scope, is_within, parent_of
+from agents.storage.mirror.scratch_files import LOGS, is_rotated, is_scratch_name
 
 MAX_PLACES: Final = 30
 MAX_ENTRIES: Final = 2000
@@ -475,7 +474,7 @@ class State:
         if {path, stem, parent_of(path)} & named:
             return True
         # Files with a date are no rotations of a log that does not exist.
-        return any(fnmatchcase(stem, each) for each in _rotated()) and (stem == path or os.path.lexists(stem))
+        return is_rotated(stem) and (stem == path or os.path.lexists(stem))
 
     @cached_property
     def _started_s(self) -> float:
@@ -569,18 +568,3 @@ def _owner(path: str) -> int:
     with suppress(OSError):
         return os.lstat(path).st_uid
     return 0
-
-
-@cache
-def _rotated() -> list[str]:
-    """Return the patterns of the logs that logrotate knows."""
-    found = []
-    for entry in _entries("/etc/logrotate.d"):
-        with suppress(OSError):
-            text = re.sub(r"(?s)\{.*?\n\s*\}|#[^\n]*", " ", Path(entry.path).read_text("utf-8", "replace"))
-            found += [
-                each
-                for each in text.replace('"', " ").split()
-                if each[0] == "/" and not dispensable.VOLATILE.match(each)
-            ]
-    return found

@@ -15,7 +15,8 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `source`, `spare`, `fetching` | the two ends of a connection |
 | `peers`, `merging` | the spares complete each other when the source has failed |
 | `renames`, `failed_files`, `external_links` | content with a new name, files that fail, and data behind links |
-| `embedded_databases`, `database_watch` | recognise the files that are rewritten in place |
+| `embedded_databases`, `database_watch` | recognise stores: open files that are rewritten or appended to |
+| `scratch_files` | recognises logs, locks and temporary files |
 | `transfer/` | TLS, and rsync and sparse files inside it |
 | `file_writer`, `trash` | change the files of a spare, and keep those that nobody else has |
 | `log_rotations`, `clock_jumps` | logs that a spare has rotated, and the clock of the bin |

@@ -43,10 +43,20 @@ class _Open:
     grown: bool = False
     judged: bool = False
     blind_writes: int = 0
+    records: int = 0
+    """The looks that have found it a little longer, less those that have found it much longer."""
+
+    @property
+    def is_appended(self) -> bool:
+        return self.records > 0 and not self.rewritten
 
     def compare(self, now: Sample) -> None:
         before, self.sample = self.sample, now
         grown = now.entry.size > before.entry.size
+        if grown:
+            was_appended = self.is_appended
+            self.records += 1 if now.entry.size - before.entry.size <= embedded_databases.RECORD_BYTES else -1
+            self.judged &= was_appended == self.is_appended
         blind = before.is_partial and not before.has_gaps and now.entry.size == before.entry.size
         self.blind_writes = self.blind_writes + 1 if blind else 0
         if self.blind_writes >= BLIND_WRITES or embedded_databases.is_rewritten(before):
@@ -57,9 +67,8 @@ class _Open:
 
     def is_due(self, now: float) -> bool:
         """Return whether it is time to ask who has it open."""
-        if self.judged or (
-            self.grown and not self.rewritten and embedded_databases.main_file(name := self.sample.entry.name) == name
-        ):
+        name, is_filled = self.sample.entry.name, self.grown and not (self.rewritten or self.is_appended)
+        if self.judged or (is_filled and embedded_databases.main_file(name) == name):
             return False
         young = (
             self.is_new
@@ -114,13 +123,20 @@ class DatabaseWatch:
             elif entry.version != each.sample.entry.version and (sample := embedded_databases.sample_of(name)):
                 each.compare(sample)
 
-    def _judge(self, now: float) -> Iterator[str]:
+    def _judge(self, now: float) -> list[str]:
         due = {name: each for name, each in self._open.items() if each.is_due(now)}
+        # A blank table may still be filled, so it waits for its verdict.
+        due = {name: each for name, each in due.items() if not embedded_databases.is_blank(each.sample.entry)}
         uses = embedded_databases.uses_of([each.sample.entry for each in due.values()])
+        found, appended = [], []
         for name, each in due.items():
+            entry, writers = each.sample.entry, uses.get(name, ())
             each.judged = True
-            if embedded_databases.is_store(each.sample.entry, uses.get(name, ()), rewritten=each.rewritten):
-                yield embedded_databases.main_file(name)
+            if embedded_databases.is_store(entry, writers, rewritten=each.rewritten):
+                found.append(embedded_databases.main_file(name))
+            elif each.is_appended and embedded_databases.is_appended_store(entry, writers):
+                appended.append(name)
+        return [*found, *embedded_databases.without_journals(appended, (*found, *self._copy.notes.stores))]
 
     def _reopened(self, changes: Iterable[str], now: float) -> Iterator[str]:
         """Yield the databases whose journal comes and goes, as those of PHP applications do."""
@@ -140,7 +156,7 @@ class DatabaseWatch:
         changed = set(map(embedded_databases.main_file, changes)) if copy.notes.stores else set()
         self._used = {name: self._used.get(name, now) for name in copy.notes.stores}
         for name in self._used:
-            if (entry := tree.look(name)) is None or entry.kind != tree.FILE:
+            if (entry := tree.look(name)) is None or entry.kind != tree.FILE or embedded_databases.is_blank(entry):
                 continue
             if name in changed or tree.has_writer(name):
                 self._used[name] = now

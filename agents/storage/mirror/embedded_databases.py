@@ -1,12 +1,15 @@
-"""Recognises stores: files that an application keeps open and rewrites in place. `database_watch` does so all the time.
+"""Recognises stores: files that an application keeps open for its data. `database_watch` does so all the time.
 
-A store needs a copy of one moment, and the mirror carries files one by one. Its use gives it away, whatever its format:
+A store needs a copy of one moment, and the mirror carries files one by one, and open ones late.
+Its use gives it away, whatever its format:
 
 | file | is open for | its former bytes |
 |---|---|---|
 | store | reading and writing, or mapped for writing | change |
-| log | appending, or only writing | stay, until it is emptied |
-| upload | anything | stay. It grows, or fills the room that it has reserved |
+| appended store | writing at its end | stay. It grows by small records, as a file of leases does |
+| log | the same | stay. Only its name tells it, or logrotate, or that it is a program's output |
+| upload | anything | stay. It grows in large steps, or fills the room that it has reserved |
+| scratch | anything | do not matter. It is blank between its uses, or named like a temporary file |
 | lock | anything | do not matter. It is empty, has a process id, or is named like a lock |
 """
 
@@ -22,7 +25,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from agents.storage.mirror import tree
+from agents.storage.mirror import scratch_files, tree
 from agents.storage.mirror.tree import Entry
 
 MAX_STORES: Final = 100
@@ -33,6 +36,10 @@ BLOCK, FIRST_BLOCKS, MAX_BLOCKS = 4096, 16, 256
 """Of a larger file, a sample has the first blocks, and others up to its end."""
 GLANCE_S: Final = 1.0
 """For so long `presumed` watches a file of an unknown format, to tell an upload."""
+RECORD_BYTES: Final = 64 << 10
+"""A file that grows by more between two looks is being filled like an upload."""
+BLANK_BYTES: Final = 8
+"""A file of some blocks with no more data than this is blank, like Prometheus's table of running queries."""
 _SQLITE: Final = b"SQLite format 3\0"
 _FORMATS: Final = (
     (0, _SQLITE),
@@ -57,6 +64,9 @@ class Use(NamedTuple):
     pid: int
     updates: bool
     offset: int | None
+    appends: bool = False
+    is_output: bool = False
+    """Whether it is the standard output, or the one for errors."""
 
 
 class Sample(NamedTuple):
@@ -110,12 +120,39 @@ def is_rewritten(before: Sample) -> bool:
     return False
 
 
+def is_blank(entry: Entry) -> bool:
+    with suppress(OSError):
+        if BLOCK < entry.size <= BLOCK * FIRST_BLOCKS:
+            with tree.opened(entry.name) as file:
+                return len(file.read(entry.size).replace(b"\0", b"")) <= BLANK_BYTES
+    return False
+
+
+def is_appended_store(entry: Entry, uses: Collection[Use]) -> bool:
+    """Judge a file that stays open, and grows by records."""
+    if not entry.size or _is_scratch(entry, uses) or any(each.is_output for each in uses):
+        return False
+    is_at_end = any(each.appends or (each.offset or 0) >= entry.size for each in uses)
+    return is_at_end and not scratch_files.is_rotated(entry.name)
+
+
+def without_journals(appended: Iterable[str], others: Iterable[str]) -> list[str]:
+    """Return the appended stores that lie beside no other store. Those that do are its journals."""
+    folders = set(map(os.path.dirname, others))
+    return [each for each in appended if os.path.dirname(each) not in folders]
+
+
+def _is_scratch(entry: Entry, uses: Collection[Use]) -> bool:
+    has_pid = any(_head(entry.name).split()[:1] == [b"%d" % each.pid] for each in uses)
+    return has_pid or is_blank(entry) or (bool(scratch_files.top_of(entry.name)) and not has_format(entry.name))
+
+
 def is_store(entry: Entry, uses: Collection[Use], *, rewritten: bool) -> bool:
     """Judge a file that is open for writing."""
     if main_file(entry.name) != entry.name and has_format(main_file(entry.name)):
         return True
     updating = [each for each in uses if each.updates]
-    if not updating or not entry.size or any(_head(entry.name).split()[:1] == [b"%d" % each.pid] for each in uses):
+    if not updating or not entry.size or _is_scratch(entry, uses):
         return False
     # An upload of a database is written from its beginning to its end.
     opened = has_format(entry.name) and any(each.offset != entry.size for each in updating)
@@ -128,7 +165,7 @@ def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep)
     used = uses_of([each.entry for each in samples])
     if used:
         wait(GLANCE_S)
-    found = set()
+    found, appended = set(), []
     for before in (each for each in samples if each.entry.name in used):
         uses, now = used[before.entry.name], tree.look(before.entry.name)
         steady = now is not None and now.size == before.entry.size
@@ -136,7 +173,9 @@ def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep)
         rewritten = idle or is_rewritten(before)
         if (steady or rewritten) and is_store(before.entry, uses, rewritten=rewritten):
             found.add(main_file(before.entry.name))
-    return sorted(found)[:MAX_STORES]
+        elif now and now.size - before.entry.size <= RECORD_BYTES and is_appended_store(now, uses):
+            appended.append(now.name)
+    return sorted({*found, *without_journals(appended, found)})[:MAX_STORES]
 
 
 def _unusual_first(names: Iterable[str]) -> list[str]:
@@ -181,7 +220,8 @@ def _use(link: str) -> Use | None:
     lines = Path(f"/proc/{pid}/fdinfo/{number}").read_bytes().splitlines()  # proc_pid_fdinfo(5)
     fields = dict(line.partition(b":")[::2] for line in lines)
     mode = int(fields[b"flags"], 8) & (os.O_ACCMODE | os.O_APPEND)
-    return Use(int(pid), mode == os.O_RDWR, int(fields[b"pos"])) if mode & os.O_ACCMODE else None
+    use = Use(int(pid), mode == os.O_RDWR, int(fields[b"pos"]), bool(mode & os.O_APPEND), number in ("1", "2"))
+    return use if mode & os.O_ACCMODE else None
 
 
 def _head(name: str) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
@@ -73,9 +74,11 @@ def warnings(data: Copies) -> Iterator[Finding]:
 
 def _stores(data: Copies) -> Iterator[Finding]:
     """Yield findings without a node, so that an acceptance outlasts a failover."""
-    for path in folders.stores(data.name, data.running):
-        reason = f"{path} is a store that is rewritten in place. {mirror_attributes.STORE_RISK}"
-        found = finding(data, Code.STORE_IN_MIRROR, reason, _move(data, path), item=path)
+    # A journal goes on in a file with the next number. Its folder keeps the id of the finding.
+    named = {re.sub(r"/\d+(\.log)?$", "", path): path for path in folders.stores(data.name, data.running)}
+    for item, path in named.items():
+        reason = f"{item} is a store that stays open to be rewritten or appended to. {mirror_attributes.STORE_RISK}"
+        found = finding(data, Code.STORE_IN_MIRROR, reason, _move(data, path), item=item)
         yield replace(found, remedy=Remedy(_move(data, path), Step("To accept the risk", Accept(found.id))))
 
 

@@ -87,7 +87,7 @@ class Arrangement:
     def warning_in(self, work: Work) -> Work:
         """Return a plan that also warns of the stores."""
         texts = (
-            f"{each} is a store: it stays open to be rewritten in place. {mirror_attributes.STORE_RISK}."
+            f"{each} is a store: it stays open to be rewritten or appended to. {mirror_attributes.STORE_RISK}."
             for each in self.stores
         )
         doubt = (

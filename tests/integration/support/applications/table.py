@@ -66,7 +66,7 @@ _SQLITE = (
     " 'file:{}?mode=ro' 'pragma integrity_check' | grep -x ok"
 )
 _ROWS = (
-    Application("dnsmasq", "dnsmasq", "dnsmasq", {"leases": clients.Leases}),
+    Application("dnsmasq", "dnsmasq", "dnsmasq", {"leases": clients.Leases}, late_stores="*/dnsmasq.leases"),
     Application(
         "Gitea",
         "",

@@ -6,8 +6,9 @@ import mmap
 import os
 import random
 import sqlite3
+import subprocess
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import IO
@@ -44,8 +45,8 @@ class Shop:
         self.watch.look(self.now)
         return [Path(each).name for each in self.copy.notes.stores]
 
-    def presumed(self) -> list[str]:
-        return [Path(each).name for each in embedded_databases.presumed(map(str, self.root.iterdir()), lambda _: None)]
+    def presumed(self, meanwhile: Callable[[float], object] = lambda _: None) -> list[str]:
+        return [Path(each).name for each in embedded_databases.presumed(map(str, self.root.iterdir()), meanwhile)]
 
 
 @pytest.fixture
@@ -75,10 +76,48 @@ def test_a_large_store_needs_no_header_and_an_unused_one_is_forgotten(shop: Shop
     assert shop.look() and not shop.look(database_watch.UNUSED_S)
 
 
-def test_a_mapped_file_is_a_store(shop: Shop) -> None:
-    with mmap.mmap(shop.open("table", "r+b", bytes(8192)).fileno(), 0):
+def test_a_mapped_file_is_a_store_while_it_has_data(shop: Shop) -> None:
+    with mmap.mmap(shop.open("table", "r+b", b"[" + bytes(20_000)).fileno(), 0) as table:
         shop.look()
+        assert shop.look() == shop.presumed() == []
+        table[1:101] = b"x" * 100
         assert shop.look() == shop.presumed() == ["table"]
+        table[1:101] = bytes(100)
+        assert shop.look() == shop.presumed() == []
+
+
+@pytest.mark.parametrize("name", ["sort.tmp", "index.swp", ".cache"])
+def test_a_temporary_file_is_none_although_it_is_rewritten(shop: Shop, name: str) -> None:
+    file = shop.open(name, "r+b", b"00000001")
+    shop.look()
+    file.write(b"00000002")
+    assert shop.look() == shop.presumed() == []
+
+
+@pytest.mark.parametrize("mode", ["ab", "a+b", "wb", "r+b"])
+@pytest.mark.parametrize("name", ["leases4.csv", "00000007", "000003.log"])
+def test_a_file_that_stays_open_and_gets_records_is_a_store(shop: Shop, name: str, mode: str) -> None:
+    file = shop.open(name, mode)
+    assert shop.look() == shop.look() == shop.presumed() == []
+    file.write(b"192.0.2.7,3600\n")
+    assert shop.look(database_watch.GROWING_S) == shop.presumed() == [name]
+
+
+def test_the_journal_beside_a_store_is_not_named_too(shop: Shop) -> None:
+    table, journal = shop.open("table", "r+b", b"00000001"), shop.open("journal", "ab")
+    shop.look()
+    for file in (table, journal):
+        file.write(b"00000002")
+    table.seek(0)
+    assert shop.look(database_watch.GROWING_S) == shop.presumed() == ["table"]
+
+
+def test_the_output_of_a_program_is_none(shop: Shop) -> None:
+    file = shop.open("messages", "ab")
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=file):
+        shop.look()
+        file.write(b"started\n")
+        assert shop.look(database_watch.GROWING_S) == shop.presumed() == []
 
 
 @pytest.mark.parametrize("journal", ["wal", "delete"])
@@ -102,12 +141,12 @@ def test_a_database_that_is_closed_in_between_counts_if_it_is_busy(
 
 @pytest.mark.parametrize("mode", ["ab", "a+b", "wb", "w+b"])
 def test_a_log_is_none_although_it_is_emptied(shop: Shop, mode: str) -> None:
-    file = shop.open("messages", mode)
+    file = shop.open("shop.log", mode)
     for number in range(1, 5):
         file.write(b"line %d\n" % number * 3**number)
         assert shop.look(database_watch.GROWING_S) == shop.presumed() == []
         if number % 2:
-            os.truncate(shop.root / "messages", 0)
+            os.truncate(shop.root / "shop.log", 0)
 
 
 @pytest.mark.parametrize("name", ["app.lock", "LOCK", "app.pid", "owner"])
@@ -124,8 +163,9 @@ def test_an_upload_is_none(shop: Shop, reserved: bool) -> None:
     file.truncate(4_000_000 * reserved)
     file.write(b"" if reserved else b"SQLite format 3\0")
     for _ in range(6):
-        file.write(dice.randbytes(500_001))
-        assert shop.look(database_watch.GROWING_S) == shop.presumed() == []
+        file.write(dice.randbytes(250_001))
+        assert shop.presumed(lambda _: file.write(dice.randbytes(250_000))) == []
+        assert shop.look(database_watch.GROWING_S) == []
 
 
 def test_a_new_archive_and_a_file_that_is_saved_again_are_none(shop: Shop) -> None:

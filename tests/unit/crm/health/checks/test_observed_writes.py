@@ -3,6 +3,7 @@
 import os
 import pwd
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from types import SimpleNamespace
 
 import pytest
@@ -34,7 +35,7 @@ BLIND = Result([HostProblem(Unmet.UNOBSERVED, "Vigil sees nothing")], settings_s
 
 @pytest.fixture
 def disk(top, monkeypatch):  # noqa: F811
-    monkeypatch.setattr(state_folders, "_rotated", lambda: [f"{top}/own/*/detail"])
+    monkeypatch.setattr(state_folders, "is_rotated", lambda file: fnmatchcase(file, f"{top}/own/*/detail"))
     return top
 
 
