@@ -34,6 +34,8 @@ class Topic(StrEnum):
     ROOM = "room"
     CLIENT = "client"
     HOLDER = "holder"
+    PROVIDER = "provider"
+    """The provider's assignment of an address."""
     NODE = "node"
     """The cluster's own files and daemons."""
     FENCING = "fencing"

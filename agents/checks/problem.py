@@ -50,6 +50,8 @@ class Unmet(StrEnum):
     DISK_LOW = "disk-low"
     DISK_FULL = "disk-full"
     NO_ANSWER = "no-answer"
+    PROVIDER_UNUSABLE = "provider-unusable"
+    MISROUTED = "misrouted"
     CANNOT_FENCE = "cannot-fence"
     NOT_AT_BOOT = "not-at-boot"
     NO_SUPERVISOR = "no-supervisor"

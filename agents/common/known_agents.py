@@ -117,6 +117,8 @@ class Row(NamedTuple):
     """It may set node attributes that rules read."""
     anycast: bool = False
     """Several nodes may have its address at once."""
+    by_provider: bool = False
+    """A provider's API moves its address. That need not be in a network of the node, and ARP says nothing about it."""
 
     @property
     def name(self) -> str:
@@ -207,12 +209,14 @@ ROUTED_ADDRESS: Final = Row(
     holds_data=False,
     anycast=True,
 )
+CLOUD_ADDRESS: Final = Row("CloudAddress", "vigil", _IP, holds_data=False, by_provider=True)
 ADDRESSES: Final = Row("Addresses", "vigil", (Claim(Kind.ADDRESS, ("addresses",), is_list=True),), holds_data=False)
 NOTIFY: Final = Row("Notify", "vigil", references=(Reference("checks", "it ignores that check"),), holds_data=False)
 ROUTE: Final = Row("Route")
 _OWN: Final = (
     *(POSTGRESQL, MARIADB, FOLDERS, METER, SERVICE_CHECK, MACHINE, CONTAINER, DIRECTOR, ROUTING, ROUTED_ADDRESS),
     ADDRESSES,
+    CLOUD_ADDRESS,
     VOLUME,
     Row("Check", "vigil", holds_data=False, sets_attributes=True),
     Row("DLM", "vigil", units=("dlm",), needs_corosync=True),

@@ -1,4 +1,4 @@
-"""The agents for load balancers (`director`), routed addresses (`routing`) and VRRP (`vrrp`).
+"""The agents for load balancers (`director`), routed addresses (`routing`), VRRP (`vrrp`) and providers (`cloud`).
 
-The three packages are independent. Read `director.agent` first.
+The packages are independent. Read `director.agent` first.
 """

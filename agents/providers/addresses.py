@@ -2,28 +2,62 @@
 
 Theory of operation. Each round reads first, and changes only what is wrong. So a request whose answer was lost does no
 harm, and an address that is already in place costs no change.
+
+Hetzner replaces the whole list of a server's aliases, and has no conditional request. So two nodes that edit one list
+can undo each other's change, or be refused for an entry that has just moved. Both end with a new round.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Final
+
 from agents.providers.model import Cloud, Movable, Patience, ProviderError, Trouble
 
+MAX_REFUSALS: Final = 3
 
-def assign(cloud: Cloud, ip: str, server_id: str, patience: Patience) -> Movable:
-    """Return the address once only this server has it. Raise ProviderError."""
-    given = False
+
+def need_movable(address: Movable | None, ip: str) -> Movable:
+    """Return what the provider has found. Raise ProviderError if the server cannot get it without harm."""
+    if address is None:
+        raise ProviderError(Trouble.NOT_FOUND, f"{ip} is none of the addresses that it can give to this server")
+    if address.displaces:
+        text = f"a server can have one Elastic IP, and {ip} would replace {address.displaces}"
+        raise ProviderError(Trouble.REFUSED, text)
+    return address
+
+
+def find(cloud: Cloud, ip: str, server_id: str, patience: Patience) -> Movable:
+    """Return the address as soon as the provider answers. Raise ProviderError."""
     while True:
         try:
-            address = cloud.find_address(ip, server_id)
-            if address is None:
-                raise ProviderError(Trouble.NOT_FOUND, f"{ip} is no address that the server {server_id} can get")
-            if address.holders == (server_id,):
-                return address
-            if given:
-                given = False
-                raise ProviderError(Trouble.UNFINISHED, f"{ip} is at {', '.join(address.holders) or 'no server'}")
+            return need_movable(cloud.find_address(ip, server_id), ip)
+        except ProviderError as error:
+            patience.pause(error)
+
+
+def assign(
+    cloud: Cloud, ip: str, server_id: str, patience: Patience, may_change: Callable[[], bool] = lambda: True
+) -> Movable:
+    """Return the address once only this server has it. Raise ProviderError.
+
+    `may_change` is asked right before each change. If it says no, the address is returned as it is.
+    """
+    given, refusals = False, 0
+    while True:
+        address = find(cloud, ip, server_id, patience)
+        if address.holders == (server_id,):
+            return address
+        if given:
+            given = False
+            patience.pause(ProviderError(Trouble.UNFINISHED, f"{ip} is at {', '.join(address.holders) or 'no server'}"))
+            continue
+        if not may_change():
+            return address
+        try:
             cloud.give_address(address, server_id, patience)
             given = True
         except ProviderError as error:
-            given = False
-            patience.pause(error)
+            refusals += error.trouble is Trouble.REFUSED
+            is_race = error.trouble is Trouble.REFUSED and refusals < MAX_REFUSALS
+            patience.pause(ProviderError(Trouble.UNFINISHED, str(error)) if is_race else error)

@@ -11,7 +11,7 @@ the metadata service.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
@@ -89,18 +89,31 @@ class Api:
             self._call("stop_instances", InstanceIds=[server_id], Force=True, SkipOsShutdown=True)
 
     def find_address(self, ip: str, server_id: str) -> Movable | None:
-        if ip_address(ip).version != 4:
-            return None
-        for each in self._call("describe_addresses", Filters=_filter("public-ip", ip)).get("Addresses", ()):
-            holder = each.get("InstanceId") or each.get("NetworkInterfaceId")
-            return Movable(ip, True, (holder,) if holder else (), each["AllocationId"], translated=True)
-        for subnet_id in dict.fromkeys(each["SubnetId"] for each in self._interfaces(server_id)):
-            subnet = ip_network(self._call("describe_subnets", SubnetIds=[subnet_id])["Subnets"][0]["CidrBlock"])
-            if int(subnet[0]) + RESERVED_FIRST <= int(ip_address(ip)) < int(subnet[-1]):
-                holders = self._holders(ip, subnet_id)
-                if not any(each["PrivateIpAddress"] == ip for each in holders):
-                    return Movable(ip, False, tuple(map(_owner, holders)), subnet_id)
-        return None
+        return self.find_addresses([ip], server_id).get(ip)
+
+    def find_addresses(self, ips: Collection[str], server_id: str) -> dict[str, Movable]:
+        if not (ips := [ip for ip in ips if ip_address(ip).version == 4]):
+            return {}
+        elastic, interfaces = self._call("describe_addresses").get("Addresses", ()), self._interfaces(server_id)
+        first = [(each["NetworkInterfaceId"], each["PrivateIpAddress"]) for each in interfaces[:1]]
+        own = [
+            each["PublicIp"]
+            for each in elastic
+            if (each.get("NetworkInterfaceId"), each.get("PrivateIpAddress")) in first
+        ]
+        found = {each["PublicIp"]: _read_elastic(each, own) for each in elastic if each["PublicIp"] in ips}
+        rest = [ip for ip in ips if ip not in found]
+        for subnet_id in dict.fromkeys(each["SubnetId"] for each in interfaces) if rest else ():
+            found |= {each.ip: each for each in self._find_secondaries(rest, subnet_id)}
+        return found
+
+    def _find_secondaries(self, ips: Collection[str], subnet_id: str) -> Iterator[Movable]:
+        subnet = ip_network(self._call("describe_subnets", SubnetIds=[subnet_id])["Subnets"][0]["CidrBlock"])
+        inside = [ip for ip in ips if int(subnet[0]) + RESERVED_FIRST <= int(ip_address(ip)) < int(subnet[-1])]
+        neighbours = self._neighbours(subnet_id) if inside else []
+        for ip in inside:
+            if not any(each["PrivateIpAddress"] == ip for each in neighbours):
+                yield Movable(ip, False, tuple(map(_owner, _holders(ip, neighbours))), subnet_id)
 
     def give_address(self, address: Movable, server_id: str, patience: Patience) -> None:
         own = [each for each in self._interfaces(server_id) if address.public or each["SubnetId"] == address.handle]
@@ -112,7 +125,7 @@ class Api:
         elif server_id not in address.holders:
             self._call("assign_private_ip_addresses", PrivateIpAddresses=[address.ip], AllowReassignment=True, **place)
         else:  # Both have it, so the reassignment has not ended.
-            for other in self._holders(address.ip, address.handle):
+            for other in _holders(address.ip, self._neighbours(address.handle)):
                 if _owner(other) != server_id:
                     self._call(
                         "unassign_private_ip_addresses",
@@ -120,9 +133,9 @@ class Api:
                         PrivateIpAddresses=[address.ip],
                     )
 
-    def _holders(self, ip: str, subnet_id: str) -> list[Json]:
+    def _neighbours(self, subnet_id: str) -> list[Json]:
         found = self._list("describe_network_interfaces", "NetworkInterfaces", Filters=_filter("subnet-id", subnet_id))
-        return [each for each in found if any(own["PrivateIpAddress"] == ip for own in each["PrivateIpAddresses"])]
+        return list(found)
 
     def _interfaces(self, server_id: str) -> list[Json]:
         found = self._instance(server_id).get("NetworkInterfaces", ())
@@ -168,6 +181,17 @@ def _translate(answer: Json) -> ProviderError:
 
 def _filter(name: str, value: str) -> list[Json]:
     return [{"Name": name, "Values": [value]}]
+
+
+def _holders(ip: str, interfaces: list[Json]) -> list[Json]:
+    return [each for each in interfaces if any(own["PrivateIpAddress"] == ip for own in each["PrivateIpAddresses"])]
+
+
+def _read_elastic(address: Json, own: list[str]) -> Movable:
+    """`own`: the Elastic IP on the first private address of the server that is to get this one."""
+    ip, holder = address["PublicIp"], address.get("InstanceId") or address.get("NetworkInterfaceId")
+    displaced = next((each for each in own if each != ip), "")
+    return Movable(ip, True, (holder,) if holder else (), address["AllocationId"], True, displaced)
 
 
 def _owner(interface: Json) -> str:

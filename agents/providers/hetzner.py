@@ -6,7 +6,7 @@ while an action runs. `change_alias_ips` replaces all aliases of a server in one
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import wraps
 from ipaddress import ip_address, ip_network
 from typing import Any, Final, ParamSpec, TypeVar
@@ -87,13 +87,19 @@ class Api:
     def switch_power(self, server_id: str, *, on: bool) -> None:
         self._client.request("POST", f"/servers/{server_id}/actions/{'poweron' if on else 'poweroff'}")
 
-    @_translating
     def find_address(self, ip: str, server_id: str) -> Movable | None:
-        wanted = ip_address(ip)
-        for each in self._list("floating_ips"):
-            if wanted in ip_network(each["ip"], strict=False):
-                return Movable(ip, True, (str(each["server"]),) if each["server"] else (), str(each["id"]))
-        return self._find_alias(ip, server_id) if wanted.version == 4 else None
+        return self.find_addresses([ip], server_id).get(ip)
+
+    @_translating
+    def find_addresses(self, ips: Collection[str], server_id: str) -> dict[str, Movable]:
+        found = {
+            ip: Movable(ip, True, (str(each["server"]),) if each["server"] else (), str(each["id"]))
+            for each in self._list("floating_ips")
+            for ip in ips
+            if ip_address(ip) in ip_network(each["ip"], strict=False)
+        }
+        rest = [ip for ip in ips if ip not in found and ip_address(ip).version == 4]
+        return found | {each.ip: each for each in (self._find_aliases(rest, server_id) if rest else ())}
 
     @_translating
     def give_address(self, address: Movable, server_id: str, patience: Patience) -> None:
@@ -105,7 +111,7 @@ class Api:
                 self._change_alias(address, holder, patience, wanted=False)
         self._change_alias(address, server_id, patience, wanted=True)
 
-    def _find_alias(self, ip: str, server_id: str) -> Movable | None:
+    def _find_aliases(self, ips: Collection[str], server_id: str) -> Iterator[Movable]:
         servers = list(self._list("servers"))
         links = [(str(each["id"]), link) for each in servers for link in each["private_net"]]
         for network_id in (link["network"] for owner, link in links if owner == server_id):
@@ -113,10 +119,10 @@ class Api:
             ranges = [ip_network(each["ip_range"]) for each in subnets]
             neighbours = [(owner, link) for owner, link in links if link["network"] == network_id]
             fixed = {link["ip"] for _, link in neighbours} | {each["gateway"] for each in subnets}
-            if ip not in fixed and any(each[0] < ip_address(ip) < each[-1] for each in ranges):  # type: ignore[operator]
-                holders = tuple(owner for owner, link in neighbours if ip in link["alias_ips"])
-                return Movable(ip, False, holders, str(network_id))
-        return None
+            for ip in ips:
+                if ip not in fixed and any(int(each[0]) < int(ip_address(ip)) < int(each[-1]) for each in ranges):
+                    holders = tuple(owner for owner, link in neighbours if ip in link["alias_ips"])
+                    yield Movable(ip, False, holders, str(network_id))
 
     def _assign_floating(self, address: Movable, server_id: str, patience: Patience) -> None:
         path = f"/floating_ips/{address.handle}/actions"

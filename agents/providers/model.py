@@ -8,7 +8,7 @@ callers decide about repeats, because a repeated power-off needs a new look at t
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, Protocol, TypeVar
@@ -102,6 +102,7 @@ class Movable:
 
     `holders`: the ids of the servers that have it now. `handle`: the provider's id of the address, or of its private
     network. `translated`: the provider translates it to the server's own address, so no interface carries it.
+    `displaces`: another movable address that the server would lose for it.
     """
 
     ip: str
@@ -109,6 +110,7 @@ class Movable:
     holders: tuple[str, ...]
     handle: str
     translated: bool = False
+    displaces: str = ""
 
 
 class Patience:
@@ -120,6 +122,9 @@ class Patience:
         self.now, self._sleep = now, sleep
         self._begin = now()
         self._end = self._begin + limit_s
+
+    def is_over(self) -> bool:
+        return self.now() >= self._end
 
     def pause(self, reason: ProviderError) -> None:
         """Wait before the next request. Raise `reason` if waiting cannot help, or if the time is over."""
@@ -155,6 +160,9 @@ class Cloud(Protocol):
 
     def find_address(self, ip: str, server_id: str) -> Movable | None:
         """Return the address, if the provider can give it to this server."""
+
+    def find_addresses(self, ips: Collection[str], server_id: str) -> dict[str, Movable]:
+        """Return those that the provider can give to this server. Many addresses cost no more requests than two."""
 
     def give_address(self, address: Movable, server_id: str, patience: Patience) -> None:
         """Take the address from its holders, and give it to the server. Only `find_address` tells the result."""

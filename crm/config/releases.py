@@ -89,6 +89,7 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
     "0.6.0": (
         _ESCAPED_FOLDER,
         "stonith:fence_vigil_cloud",
+        *_agents("CloudAddress"),
     ),
 }
 SINCE: Final[Mapping[str, str]] = {feature: release for release, added in _ADDED.items() for feature in added}

@@ -37,6 +37,8 @@ class Code(StrEnum):
     DRILL_FAILED = "drill-failed"
     MAINTENANCE_PAGE = "maintenance-page"
     SERVICE_UNREACHABLE = "service-unreachable"
+    PROVIDER_UNUSABLE = "provider-unusable"
+    ADDRESS_MISROUTED = "address-misrouted"
     CONDITION_UNMET = "condition-unmet"
     NODES_DIFFER = "nodes-differ"
     DISK_SPACE = "disk-space"
@@ -182,6 +184,8 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.MAINTENANCE_PAGE: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE, After.NEED, incidental=True),
     Code.SPARE_UNKNOWN: _failover(Evidence.PROBE, _NO_SPARE | After.DISK, becomes=_BAD_SPARE),
     Code.SERVICE_UNREACHABLE: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.ANSWER, After.NEED, incidental=True),
+    Code.PROVIDER_UNUSABLE: _failover(Evidence.CHECK, check="provider"),
+    Code.ADDRESS_MISROUTED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.CHECK, becomes=(Code.PROVIDER_UNUSABLE,)),
     Code.CONDITION_UNMET: _failover(Evidence.CHECK, After.DISK, becomes=_BAD_SPARE, incidental=True),
     Code.NODES_DIFFER: _failover(Evidence.CHECK, patience=Patience.LONG, incidental=True),
     Code.DISK_SPACE: Row(Impact.OTHER, Heading.DISKS, Evidence.CHECK, check="room", becomes=(Code.DISK_FULL,)),

@@ -30,7 +30,9 @@ def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
         found = Found((str(obstacle),))
     ports = (found.settings.get("port", _PORTS[service][0]), *_PORTS[service][1:])
     closed = network.closed_ports(job, ports, by_name=service == "redis")
-    return asdict(replace(found, problems=(*found.problems, *network.problems(job), *closed)))
+    problems = (*found.problems, *network.problems(job), *closed)
+    moved = {"provider": provider} if (provider := network.provider_of(job.ip)) else {}
+    return asdict(replace(found, problems=problems, settings={**found.settings, **moved}))
 
 
 if __name__ == "__main__":

@@ -8,26 +8,47 @@ import socket
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 from agents.checks.port_probe import CLOSED, MAX_TRIED, how_to_open, knock
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.net import routed
 from agents.databases.setup.job import Job
 from agents.keeper import links
+from agents.network.cloud import inspection as cloud
 from agents.runner.host import own_addresses
 
 
+@cache
+def _offer(ip: str) -> cloud.Offer | None:
+    return cloud.inspect(ip)
+
+
+def provider_of(ip: str) -> str:
+    """Return the provider whose API moves an address, else ""."""
+    return offer.provider if (offer := _offer(ip)) else ""
+
+
 def network_of(ip: str) -> str:
-    """Return the network of this machine that contains an address, else ""."""
-    return next((str(each.network) for each in own_addresses() if ipaddress.ip_address(ip) in each.network), "")
+    """Return the network of an address's clients, else "". The clients of a provider's public address are unknown."""
+    if (offer := _offer(ip)) and offer.public:
+        return ""
+    own = next((str(each.network) for each in own_addresses() if ipaddress.ip_address(ip) in each.network), "")
+    return own or (routed.find_way(ip).network if offer else "")
 
 
 def problems(job: Job) -> Iterator[str]:
     wanted, own = ipaddress.ip_address(job.ip), own_addresses()
     if any(each.ip == wanted for each in own):
         yield f"it has the address {wanted}; the database needs an unused one"
+    elif offer := _offer(job.ip):
+        yield from map(str, offer.obstacles)
+        if offer.stranger:
+            yield f"{wanted} is in use by {offer.stranger}; the database needs an unused address"
     elif not network_of(job.ip):
-        yield f"{wanted} is in none of its networks ({', '.join(dict.fromkeys(str(each.network) for each in own))})"
+        networks = ", ".join(dict.fromkeys(str(each.network) for each in own))
+        yield f"{wanted} is in none of its networks ({networks}); {cloud.advise()}"
     yield from map(str, unknown_names(name for name in job.servers if name != job.node))
 
 

@@ -25,8 +25,10 @@ from agents.runner.repair.repair_context import RepairContext
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult
 
 _ABSENT: Final = (OcfCode.NOT_RUNNING,)
+_CLOUD: Final = AgentId("ocf", "vigil", "CloudAddress")
 GONE: Final[Mapping[AgentId, tuple[OcfCode, ...]]] = {
     AgentId("ocf", "vigil", "IPaddr"): _ABSENT,
+    _CLOUD: _ABSENT,
     AgentId("ocf", "vigil", "Addresses"): (*_ABSENT, OcfCode.UNKNOWN_ERROR),  # It lacks some of its list.
     **{AgentId("ocf", "heartbeat", each): _ABSENT for each in ("IPaddr", "IPaddr2", "IPv6addr", "Route")},
 }
@@ -78,8 +80,9 @@ class Addresses:
         if result.status is not ExecStatus.DONE or result.rc not in GONE[operation.agent]:
             return result
         thing = "its route" if not own else "one of its addresses" if own[1:] else f"the address {own[0]}"
+        inside = [] if operation.agent == _CLOUD else own  # A provider's address may be in none of the networks.
         for _ in range(ATTEMPTS):
-            while self._lacks_network(own) and duty.holds():  # noqa: ASYNC110 - time and orders end it, too
+            while self._lacks_network(inside) and duty.holds():  # noqa: ASYNC110 - time and orders end it, too
                 await asyncio.sleep(LOOK_S)
             if not duty.may_put_back(thing):
                 break

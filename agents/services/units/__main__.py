@@ -27,7 +27,7 @@ def _ask(check: str, ip: str) -> str:
 def _perform(step: str, order: Order) -> dict[str, Any]:
     if step == "inspect":
         found = {name: inspection.with_udp(inspection.inspect(name)) for name in order.units}
-        return asdict(Machine(found, address.inspect(order.ip) if order.ip else Address()))
+        return asdict(Machine(found, address.inspect_any(order.ip) if order.ip else Address()))
     if step == "discover":
         from agents.services.units.discovery import belongings  # The other steps start sooner without it.
 

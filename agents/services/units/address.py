@@ -7,12 +7,14 @@ import json
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.common.net import garp
+from agents.common.net import garp, routed
+from agents.network.cloud import inspection as cloud
 from agents.runner.host import own_addresses, run
 from agents.services.units.facts import Address
 
@@ -28,6 +30,20 @@ _SETTERS: Final = (
     ),
 )
 """Files below /etc from which other programs set addresses."""
+
+
+def inspect_any(ip: str) -> Address:
+    """Inspect an address of the provider, or else one of this machine's networks."""
+    if (offer := cloud.inspect(ip)) is None:
+        found = inspect(ip)
+        is_outside = any(each.code is Unmet.NO_NETWORK for each in found.obstacles)
+        return Address(obstacles=[replace(found.obstacles[0], remedy=cloud.advise())]) if is_outside else found
+    way, named = routed.find_way(ip), tuple(named_in(Path("/etc"), ip))
+    here = bool(way.prefix) or cloud.is_started(ip)
+    local = Address((), way.nic, way.prefix, here, offer.stranger, named, offer.obstacles, way.own)
+    return replace(
+        local, provider=offer.provider, public=offer.public, translated=offer.translated, assigned_to=offer.holder
+    )
 
 
 def inspect(ip: str, *, ask_network: bool = True) -> Address:

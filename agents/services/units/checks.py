@@ -16,6 +16,7 @@ from agents.checks.node_comparison import ABSENT
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line, unescape_path
+from agents.common.net import routed
 from agents.runner.host import has_systemd
 from agents.services.units import address as addresses
 from agents.services.units import inspection, sockets
@@ -242,7 +243,8 @@ def _taken_ports(check: Check, found: Unit) -> Iterator[HostProblem]:
 
 def address(check: Check) -> Result:
     given, obstacles = check.given, list[HostProblem]()
-    nic, beside = given["nic"], addresses.own_beside(given["ip"])
+    nic = given["nic"]
+    beside = routed.find_way(given["ip"]).own if given.get("by_provider") else addresses.own_beside(given["ip"])
     if given["by_network"]:
         found = addresses.inspect(given["ip"], ask_network=False)
         nic, obstacles = found.nic, list(found.obstacles)

@@ -108,6 +108,13 @@ class Address:
     obstacles: Sequence[HostProblem] = ()
     own: str = ""
     """The machine's own address in that network. A node before 0.5.0 does not tell it."""
+    provider: str = ""
+    """The provider whose API moves it. `owner` is then a server outside the cluster."""
+    public: bool = False
+    translated: bool = False
+    """The provider translates it to the machine's own address, so no interface has it."""
+    assigned_to: str = ""
+    """The node to which the provider routes it."""
 
     def __post_init__(self) -> None:
         complete(self)

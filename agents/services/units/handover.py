@@ -7,6 +7,8 @@ import re
 from pathlib import Path
 from typing import Final
 
+from agents.network.cloud import START_S
+from agents.network.cloud import inspection as cloud
 from agents.runner import core, unit_properties
 from agents.runner.host import StepError, has_systemd, run
 from agents.runner.paths import AgentPaths
@@ -18,14 +20,18 @@ from agents.types import AgentId, Operation
 
 _UNIT_FILES: Final = Path("/etc/systemd/system")
 _ADDRESS: Final = AgentId("ocf", "vigil", "IPaddr")
+_CLOUD_ADDRESS: Final = AgentId("ocf", "vigil", "CloudAddress")
 
 
 def reserve(order: Order) -> None:
-    _operate(_ADDRESS, "start", order.ip, ip=order.ip, check_conflict="true")
+    if cloud.inspect(order.ip) is None:
+        _operate(_ADDRESS, "start", order.ip, ip=order.ip, check_conflict="true")
+    else:
+        _operate(_CLOUD_ADDRESS, "start", order.ip, START_S, ip=order.ip)
 
 
 def cancel(order: Order) -> None:
-    _operate(_ADDRESS, "stop", order.ip, ip=order.ip)
+    _operate(_CLOUD_ADDRESS if cloud.is_started(order.ip) else _ADDRESS, "stop", order.ip, ip=order.ip)
 
 
 def take(order: Order) -> None:
@@ -68,7 +74,7 @@ def _disable(name: str, *, runtime: bool) -> None:
     run("systemctl", "daemon-reload")
 
 
-def _operate(agent: AgentId, action: str, what: str, **parameters: str) -> None:
-    result = asyncio.run(core.run(Operation(agent, action, "protect", parameters, timeout_ms=ENDLESS_S * 1000)))
+def _operate(agent: AgentId, action: str, what: str, limit_s: int = ENDLESS_S, /, **parameters: str) -> None:
+    result = asyncio.run(core.run(Operation(agent, action, "protect", parameters, timeout_ms=limit_s * 1000)))
     if not result.ok:
         raise StepError(f"the {action} of {what} failed: {result.exit_reason}")

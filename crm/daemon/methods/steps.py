@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
+from pathlib import Path
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -93,20 +95,21 @@ class StepMethods(NodeMethods):
             raise ApiError(errors.UNKNOWN_METHOD, f"this node knows no step {name}")
         step = steps[name]
         if not step.changes:
-            return await run_step(step, make(order, self.node.settings))
+            return await run_step(step, make(order, self.node.settings), self.node.settings.run_dir)
 
         async def alone() -> Values:
             async with busy:
-                return await run_step(step, make(order, self.node.settings))
+                return await run_step(step, make(order, self.node.settings), self.node.settings.run_dir)
 
         return await self.to_the_end(alone())
 
 
-async def run_step(step: Step, job: Values) -> Values:
-    """Run the program of a step on this machine. Raise ApiError if it fails."""
+async def run_step(step: Step, job: Values, run_dir: Path | None = None) -> Values:
+    """Run the program of a step on this machine. Raise ApiError if it fails. `run_dir`: where it finds its daemon."""
     arguments = (*(job[name] for name in step.program.arguments), step.name)
     command = (sys.executable, "-P", "-m", step.program.module, *arguments)
-    environment = base_environment(AgentPaths.from_environment())
+    values = {**os.environ, "VIGIL_RUN_DIR": str(run_dir)} if run_dir else None
+    environment = base_environment(AgentPaths.from_environment(values))
     given = json.dumps({name: value for name, value in job.items() if name not in step.program.arguments})
     try:
         ended = await run_process(command, environment, step.limit_s * 1000, stdin=given.encode())

@@ -40,7 +40,7 @@ from crm.daemon.observers.availability import Recorder
 from crm.daemon.observers.client_checks import ClientChecks
 from crm.daemon.observers.write_watch import WriteWatch, is_observed
 from crm.health.checks import required_checks
-from crm.health.checks.check_schedule import INSPECTED, RARE, URGENT, CheckSchedule, Entry
+from crm.health.checks.check_schedule import INSPECTED, METERED, RARE, URGENT, CheckSchedule, Entry
 from crm.health.checks.member_results import rows_of
 
 PULSE_MS: Final = 2500
@@ -54,7 +54,7 @@ PATIENCE_S: Final = 0.1
 REFRESH_S: Final = 15.0
 """Time for a check that a client waits for. It is below the limits of the console and of the network API."""
 _INSPECTIONS: Final = "agents.checks"
-_PROGRAMS: Final = {_INSPECTIONS: INSPECTED, "crm.health.self_check": RARE}
+_PROGRAMS: Final = {_INSPECTIONS: INSPECTED, "crm.health.self_check": RARE, "crm.health.provider_check": METERED}
 _WITH_UPKEEP: Final = (Topic.HOLDER, Topic.UNIT, Topic.CONTAINER)
 """These also report what other managers do to the resource (`agents.runner.repair`)."""
 _VOLUME: Final = f"configuration/resources//primitive[@type='{VOLUME.name.rpartition(':')[2]}']"
@@ -195,6 +195,7 @@ class ConditionChecks:
         checks.append(Check(Topic.NODE, "", own if document.find(_VOLUME) is None else {**own, URGENT: True}))
         if node.controller.dc == node.settings.node_id:
             checks.append(Check(Topic.FENCING, "", {**own, "members": sorted(self._members())}))
+        self._rounds.member_count = len(self._members())
         self._rounds.use(checks, round_ms, now_ms())
         self._rounds.repeat_for(updates.occasion(node.cib.document), now_ms())
         self._clients.use(checks)

@@ -19,7 +19,10 @@ RARE: Final = (Topic.NODE, Topic.FENCING)
 """These load much code, or ask devices."""
 URGENT: Final = "urgent"
 """A rare check with this key does not wait for the first round, because the files that it watches hold data."""
-INSPECTED: Final = tuple(each for each in Topic if each not in (*QUICK, *RARE))
+METERED: Final = (Topic.PROVIDER,)
+"""These count against a provider's rate limit. They share one reading, and their period does not follow the round."""
+METERED_MS_PER_MEMBER: Final = 30_000
+INSPECTED: Final = tuple(each for each in Topic if each not in (*QUICK, *RARE, *METERED))
 QUICK_IN_A_ROUND: Final = 15
 ROUNDS_OF_RARE: Final = 6
 LEAST_MS: Final = 1000
@@ -59,7 +62,7 @@ class Entry:
 
 class CheckSchedule:
     def __init__(self) -> None:
-        self.round_ms = 0
+        self.round_ms = self.member_count = 0
         self._occasion = ""
         self.entries: dict[Key, Entry] = {}
         self._of_resource: dict[str, list[Entry]] = {}
@@ -71,6 +74,8 @@ class CheckSchedule:
     def period_ms(self, kind: str) -> int:
         if kind in QUICK:
             return self.quick_ms
+        if kind in METERED:
+            return METERED_MS_PER_MEMBER * max(2, self.member_count)
         return max(LEAST_ROUND_MS, self.round_ms) * (ROUNDS_OF_RARE if kind in RARE else 1)
 
     def _limit_ms(self, kind: str) -> int:
@@ -89,7 +94,8 @@ class CheckSchedule:
                 entry.due_ms = now_ms
             # A result does not become unknown just because the rounds are shorter now.
             entry.limit_ms = max(entry.limit_ms, self._limit_ms(check.kind))
-            entry.due_ms = min(entry.due_ms, now_ms + (0 if entry.result.obstacles else round_ms))
+            if check.kind not in METERED:
+                entry.due_ms = min(entry.due_ms, now_ms + (0 if entry.result.obstacles else round_ms))
             self.entries[check.key] = entry
             for name in check.given.get("parts", (check.subject,)):
                 self._of_resource.setdefault(name, []).append(entry)
@@ -118,7 +124,7 @@ class CheckSchedule:
         if not any(each.due_ms <= now_ms for each in waiting):
             return []
         soon = [each for each in waiting if each.due_ms <= now_ms + self.period_ms(each.check.kind) // 2]
-        return self.begin(soon, now_ms)
+        return self.begin(waiting if kinds == METERED else soon, now_ms)
 
     def begin(self, found: Sequence[Entry], now_ms: int) -> list[Entry]:
         """Note that some checks begin, whether they are due or not. Return them, oldest first."""
@@ -139,9 +145,10 @@ class CheckSchedule:
         found = frozenset((each.code, each.thing, each.about) for each in result.obstacles)
         is_new, entry.suspected = not found <= entry.suspected, found
         if found:
-            entry.pause_ms = self.quick_ms if is_new else min(2 * entry.pause_ms, max(self.round_ms, LEAST_ROUND_MS))
+            longest_ms = self.period_ms(entry.check.kind if entry.check.kind in METERED else Topic.UNIT)
+            entry.pause_ms = self.quick_ms if is_new else min(2 * entry.pause_ms, longest_ms)
             entry.due_ms = min(entry.due_ms, now_ms + entry.pause_ms)
-        if not (is_new and entry.check.kind == Topic.FENCING):  # A busy device may fail once.
+        if not (is_new and entry.check.kind in (Topic.FENCING, *METERED)):  # A busy device or API may fail once.
             entry.result, entry.at_ms, entry.is_checked = result, now_ms, True
             entry.limit_ms = self._limit_ms(entry.check.kind)
 

@@ -87,6 +87,7 @@ class _Site:
             together = {top_of[name] for name in names if name in top_of}
             for name in together if (parse_score(each.get("score")) or 0) >= INFINITY else ():
                 self._beside[name] |= together - {name}
+        self._by_provider = {part.id: ip for part in parts if (ip := _provider_address(part))}
         self._followers = _followers(document, top_of)
 
     def _parts(self, top: _Element, node: str) -> Iterator[_Part]:
@@ -112,7 +113,10 @@ class _Site:
         for ip in () if part.is_cloned else part.claimed(Kind.ADDRESS)[:1]:
             with suppress(ValueError):  # The agent reports a wrong address.
                 yield from self._of_address(part, ipaddress.ip_address(ip))
-                if not part.row.anycast:
+                if part.id in self._by_provider:
+                    yield Check(Topic.PROVIDER, part.id, {"addresses": self._by_provider})
+                    yield Check(Topic.HOLDER, part.id, {"addresses": []})  # The provider's router answers for all.
+                elif not part.row.anycast:
                     placed = address_list.read(
                         part.parameters if part.row.provider == "vigil" else {**part.parameters, "ip": ip}
                     )
@@ -189,7 +193,8 @@ class _Site:
         servers = [each for each in parts if not (each.unit or each.claimed(Kind.PORT, Kind.ADDRESS))]
         common = {"ip": str(ip), "parts": [each.id for each in parts]}
         # With more parameters, a person has chosen the place of the address.
-        by_network = len(part.parameters) == 1 and not (part.row.anycast or ip.is_loopback or ip.is_link_local)
+        is_routed = part.row.anycast or part.row.by_provider
+        by_network = len(part.parameters) == 1 and not (is_routed or ip.is_loopback or ip.is_link_local)
         comes_later = self._provided_for(part) == ["/"]  # Another resource may make the interface.
         # A virtual interface is down on a spare, so its parent counts.
         nic = next((each.nic for each in address_list.read(part.parameters)), part.parameters.get("nic", ""))
@@ -199,7 +204,7 @@ class _Site:
             "servers": [each.id for each in servers],
             "programs": [name for each in servers for name in each.row.units],
         }
-        yield Check(Topic.ADDRESS, part.id, common | given)
+        yield Check(Topic.ADDRESS, part.id, common | given | ({"by_provider": True} if part.row.by_provider else {}))
         if all(self._settings.meta(each.element, "client-check").is_true for each in parts):
             urls = [each.parameters.get("check", "") for each in parts if each.row is known_agents.SERVICE_CHECK]
             asked = {"ports": [each for each in ports if each < 1 << 16], "urls": list(filter(url_of, urls))}
@@ -211,6 +216,13 @@ class _Site:
         group = self.services[part.top]
         roles = (self._settings.meta(each.element, "target-role").text for each in group[: group.index(part) + 1])
         return any((role or "").lower() == "stopped" for role in roles)
+
+
+def _provider_address(part: _Part) -> str:
+    with suppress(ValueError):  # The agent reports a wrong address.
+        if part.row.by_provider and not part.is_cloned:
+            return str(ipaddress.ip_address(part.parameters.get("ip", "")))
+    return ""
 
 
 def _places(parts: Iterable[_Part], kind: Kind) -> list[str]:

@@ -29,7 +29,7 @@ _PREVENT_A_START: Final = frozenset(
     (
         *(Unmet.PATH_MISSING, Unmet.PATH_UNUSABLE, Unmet.SOFTWARE_MISSING, Unmet.ACCOUNT_MISSING),
         *(Unmet.UNIT_UNUSABLE, Unmet.HOST_UNFIT, Unmet.PORT_TAKEN, Unmet.NO_NETWORK, Unmet.TEST_FAILED),
-        Unmet.PORT_CLOSED,
+        *(Unmet.PORT_CLOSED, Unmet.PROVIDER_UNUSABLE),
     )
 )
 _OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NO_RIGHT)
@@ -186,6 +186,8 @@ class Results:
             spare = self._state.nodes_by_name.get(check.node.lower())
             is_up = spare is not None and spare.online and not (spare.unclean or spare.maintenance)
             return is_up and self.may_run(name, check.node) and not self._runs(name, check.node)
+        if obstacle.code is Unmet.MISROUTED:
+            return self._runs(name, check.node)
         if obstacle.code is Unmet.PORT_TAKEN:
             return not self._runs(name, check.node)
         if obstacle.code in (Unmet.NOT_SHARED, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.UNOBSERVED):

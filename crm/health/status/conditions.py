@@ -27,9 +27,12 @@ def read(results: Results, others: Sequence[Finding] = ()) -> list[Finding]:
     """Return the findings. `others`: those of the status so far, which may be about a fence device already."""
     named, findings = subjects_of(others), []
     disks: dict[tuple[str, str], list[Found]] = {}
+    providers: dict[tuple[str, str], list[Found]] = {}
     for found in results.with_accepted():
         if found.check.kind == Topic.ROOM:
             disks.setdefault((found.check.node, found.obstacle.path), []).append(found)
+        elif found.obstacle.code is Unmet.PROVIDER_UNUSABLE:
+            providers.setdefault((found.check.node, found.obstacle.item), []).append(found)
         elif found.check.subject:
             findings.append(_accepted(of_resource(found), [found]))
         elif found.check.kind == Topic.HOLDER:
@@ -45,6 +48,7 @@ def read(results: Results, others: Sequence[Finding] = ()) -> list[Finding]:
             place = f"On {found.check.node}: " if found.check.kind == Topic.NODE else ""
             findings.append(replace(finding, cause=_aged(place + finding.cause, found.check)))
     findings += (_accepted(_of_disk(results, each), each) for each in disks.values())
+    findings += (_accepted(_of_provider(results, each), each) for each in providers.values())
     return [*findings, *_overdue(results.overdue())]
 
 
@@ -83,6 +87,9 @@ def of_resource(found: Found) -> Finding:
         hint = Step(f"Check the firewall of {obstacle.about}, and where the service listens", "ss -ltnp")
         # It is one fault, whoever asks and wherever the service runs.
         return Finding(Code.SERVICE_UNREACHABLE, Level.WARNING, name, text, hint, item=obstacle.item)
+    if obstacle.code is Unmet.MISROUTED:
+        text = _aged(f"{name} runs on {node}, but gets no clients: {obstacle.cause}", found.check)
+        return Finding(Code.ADDRESS_MISROUTED, Level.ERROR, name, text, _remedy(obstacle), **_identity(obstacle))
     code, head = Code.CONDITION_UNMET, f"{name} on {node}" if node else name
     if found.bars_takeover:
         code, head = Code.SPARE_UNABLE, f"{node} cannot take over {name}"
@@ -119,6 +126,17 @@ def _of_disk(results: Results, alike: Sequence[Found]) -> Finding:
         condition=obstacle.item,
         item=obstacle.path,
     )
+
+
+def _of_provider(results: Results, alike: Sequence[Found]) -> Finding:
+    """Return one finding for all addresses that a fault of the account concerns on a node."""
+    check, obstacle = alike[0].check, alike[0].obstacle
+    services = listed(results.services_of([each.check.subject for each in alike]), MAX_NAMED)
+    text = _aged(f"A failover of {services} to {check.node} would not work, because {obstacle.cause}", check)
+    hint = _remedy(
+        obstacle if obstacle.remedy else replace(obstacle, remedy="see", command="crm help provider-unusable")
+    )
+    return Finding(Code.PROVIDER_UNUSABLE, Level.WARNING, check.node, text, hint, node=check.node, item=obstacle.item)
 
 
 def _overdue(checks: Sequence[Checked]) -> Iterator[Finding]:

@@ -191,7 +191,7 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
     design = Design(
         name, {unit: _limits(hosts, unit) for unit in units}, ip, checks if wish.checks is None else wish.checks, only
     )
-    takeover = _decide(target, state, design, found, present)
+    takeover = _decide(target, state, replace(design, by_provider=found.by_provider), found, present)
     usable = [node for node in members if node in (*hosts.machines, *hosts.absent)]
     subject = folders.Subject(name, units, usable, takeover.home, [each.name for each in present])
     takeover = replace(takeover, files=folders.arrange(target, state, subject, wish.folders))

@@ -20,7 +20,7 @@ from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser
 from crm.health.status.left_behind import Writes
 from crm.workflows.driver.plan import Report
-from crm.workflows.protect import nodes, ports, problems
+from crm.workflows.protect import nodes, ports, problems, provider_address
 from crm.workflows.protect.data.resources import of_service
 from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.service import Service, allowed
@@ -52,6 +52,7 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
         return Report((), (f"{', '.join(stopped)} does not run on {home}: {why}.",))
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
     asked = _from_outside(target, design, hosts, home) if design.ip else Report(())
+    asked = provider_address.complete(asked, design.ip, hosts, home)
     writes = Writes(state, target.call("status"), service.members)
     remaining = (
         *asked.remaining,
@@ -92,6 +93,8 @@ def _from_outside(target: Target, design: Design, hosts: Survey, home: str) -> R
 
 def _by_tcp(target: Target, ip: str, checks: Sequence[str], hosts: Survey, home: str, other: str) -> Report:
     listens = _listens(hosts, home)
+    if not checks and hosts.by_provider:
+        return Report((), remaining=(f"The service has no TCP port, so {other} has not asked {ip} by TCP.",))
     if not checks and not hosts.machines[other].address.owner:
         return Report((), (f"{other} does not find {ip} in its network.",))
     if not checks:

@@ -41,6 +41,11 @@ class Survey:
     def with_address(self) -> list[str]:
         return [node for node, each in self.machines.items() if each.address.here]
 
+    @property
+    def by_provider(self) -> bool:
+        """Whether a provider's API moves the address."""
+        return any(each.address.provider for each in self.machines.values())
+
     def only(self, nodes: Sequence[str]) -> Survey:
         machines = {node: each for node, each in self.machines.items() if node in nodes}
         return Survey(machines, tuple(node for node in self.absent if node in nodes))

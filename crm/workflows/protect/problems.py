@@ -9,6 +9,7 @@ from agents.checks import node_comparison
 from agents.checks.problem import HostProblem, Unmet, missing, on
 from agents.common.foreign_text import command_line
 from crm.admin.verbs.fence import fence_reach
+from crm.workflows.wizards.address_resources import ELASTIC_IP
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState
@@ -62,6 +63,8 @@ def of_new_address(found: Survey, ip: str, home: str) -> Iterator[str]:
 
 def hazards(found: Survey, units: Sequence[str], own: Collection[str], ip: str) -> Iterator[str]:
     """Yield sentences about what can start a second copy. `own`: all units of the service."""
+    if ip and not found.with_address and any(each.address.translated for each in found.machines.values()):
+        yield ELASTIC_IP.format(ip=ip)
     for node, machine in found.machines.items():
         for unit in units:
             if others := [name for name in machine.units[unit].wanted_by if name not in own]:

@@ -128,6 +128,10 @@ class Return:
     def _remaining(self, found: Survey) -> Iterator[str]:
         for node in found.with_address:
             held = found.machines[node].address
+            if held.provider:
+                yield f"{held.provider} goes on routing {self.ips[0]} to {node}. Only its console can change that now."
+            if held.translated:
+                continue
             yield (
                 f"{node} keeps {', '.join(self.ips)} until its next boot. Make that permanent, or remove it "
                 f"there:  {command_line(('ip', 'address', 'del', f'{self.ips[0]}/{held.prefix}', 'dev', held.nic))}"

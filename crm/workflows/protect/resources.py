@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from agents.common.durations import milliseconds
-from agents.common.known_agents import SERVICE_CHECK, Kind
+from agents.common.known_agents import SERVICE_CHECK, Kind, Row
+from agents.network.cloud import START_S
 from agents.types import RELEASED
 from crm.admin.editing import elements, references
 from crm.admin.editing.configuration import Configuration, Mode
@@ -24,6 +25,7 @@ from crm.cib.options import CHECK_TIMEOUTS
 from crm.cib.settings import Reader
 from crm.policy.inject import child
 from crm.workflows.protect.service import LEAVING, ONLY_ON, Service, constraint, ids, only_on, services
+from crm.workflows.wizards import address_resources
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -48,6 +50,8 @@ class Design:
     ip: str
     checks: tuple[str, ...]
     nodes: tuple[str, ...] = ()
+    by_provider: bool = False
+    """Whether a provider's API moves the address."""
 
 
 def id_for(text: str) -> str:
@@ -140,17 +144,30 @@ def _unit(configuration: Configuration, unit: str, element: _Element | None, sta
 
 def address(configuration: Configuration, design: Design, before: Service) -> str:
     """Return the id of the primitive for an address that the service does not have yet."""
-    root = configuration.root
+    root, agent = configuration.root, address_resources.choose_agent(by_provider=design.by_provider)
     element = next((each.addresses[design.ip] for each in services(root) if design.ip in each.addresses), None)
     if element is None and before.addresses:
         element = next(iter(before.addresses.values()))
+        if claims.row_of(Reader(root), element).by_provider != design.by_provider:
+            _change_agent(root, element, agent)
         claim = claims.row_of(Reader(root), element).claim(Kind.ADDRESS)
         assert claim is not None
         nvpairs.put(root, element, PARAMETERS, claim.parameters[0], design.ip)
     if element is None:
-        text = f"ocf:vigil:IPaddr params ip={quote(design.ip)} op monitor interval=10s timeout=20s"
-        element = create(configuration, f"{design.name}-ip", text)
+        operations = address_resources.format_operations(by_provider=design.by_provider)
+        element = create(configuration, f"{design.name}-ip", f"{agent.name} params ip={quote(design.ip)} {operations}")
     return element.get("id", "")
+
+
+def _change_agent(root: _Element, element: _Element, agent: Row) -> None:
+    """Give an address the agent of the other kind. The parameters of the old one do not fit."""
+    element.attrib.pop("template", "")
+    element.attrib.update({"class": "ocf", "provider": agent.provider, "type": agent.type})
+    for each in (*element.findall(PARAMETERS), *element.findall("operations/op[@name='start']")):
+        elements.remove(each)
+    if agent.by_provider:
+        start = {"id": free_id(root, f"{element.get('id')}-start-0s"), "name": "start", "interval": "0s"}
+        etree.SubElement(child(element, "operations"), "op", start, timeout=f"{START_S}s")
 
 
 def write_checks(configuration: Configuration, design: Design, before: Service, units: Mapping[str, str]) -> list[str]:

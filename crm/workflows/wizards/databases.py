@@ -71,3 +71,8 @@ STEPS: Final = {
     "that of requirepass, or a new one. To see it:  crm resource secret {id}-delay show password",
 }
 """What the preparation changes on the servers."""
+UNKNOWN_CLIENTS: Final = (
+    "Each server listens on all its addresses. The network of the clients at {ip} is unknown, so none is admitted yet. "
+    "To admit one:  crm resource param {id} set clients NETWORK"
+)
+"""The step of PostgreSQL for a provider's public address."""

@@ -35,8 +35,8 @@ from crm.cib.settings import Reader
 from crm.forecast.review.lone_addresses import lone_addresses
 from crm.workflows.driver import driver
 from crm.workflows.driver.plan import Work
-from crm.workflows.wizards import actions, routed
-from crm.workflows.wizards.databases import STEPS, UNTOLD
+from crm.workflows.wizards import actions, address_resources, routed
+from crm.workflows.wizards.databases import STEPS, UNKNOWN_CLIENTS, UNTOLD
 from crm.workflows.wizards.recipes import Recipe, WizardError
 
 if TYPE_CHECKING:
@@ -76,9 +76,11 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
         *_of_cluster(cib, found),
         *_of_servers(found, given["primary"]),
     ]
+    moved = [given["ip"]] * any("provider" in each.settings for each in found.values())
     if given.get("read_ip") and not problems:
         answers = target.call("database.inspect", **request | {"ip": given["read_ip"]})
         problems = [f"{node}: {problem}" for node, each in answers.items() for problem in each["problems"]]
+        moved += [given["read_ip"]] * any("provider" in each.get("settings", ()) for each in answers.values())
     if problems:
         raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
 
@@ -92,7 +94,7 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
         "servers": " ".join((first, *others)),
         "primary": first,
     }
-    text = of_database(recipe, values, shared, list(found), cib)
+    text = address_resources.give_to_provider(of_database(recipe, values, shared, list(found), cib), moved)
     steps = (
         f"{first} provides {'its data' if found[first].has_data else 'an empty database'}.",
         *(
@@ -101,7 +103,7 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
             for node in others
         ),
         f"Only the cluster starts {recipe.name} from now on.",
-        STEPS[recipe.name].format(**given),
+        (UNKNOWN_CLIENTS if shared.get("network") == "" else STEPS[recipe.name]).format(**given),
     )
     questions = [f"{node} has data of its own, which will not be served." for node in others if found[node].has_data]
     if found[first].has_data and found[first].running:

@@ -203,6 +203,9 @@ def _agents(cib: etree._Element) -> Iterator[str]:
         if primitive.get("class") != "ocf" or primitive.get("provider") != "vigil":
             continue
         name, kind = primitive.get("id"), primitive.get("type", "")
+        if kind == "CloudAddress":
+            yield f"{name}: ocf:vigil:{kind} gets its account from Vigil's daemon; choose an agent for your provider"
+            continue
         if kind not in AGENTS:
             yield (
                 f"{name}: ocf:vigil:{kind} comes with Vigil, whose package has it in /usr/lib/ocf (pip does not); "

@@ -28,7 +28,7 @@ from crm.admin.verbs.target import read
 from crm.api.node_names import spelled
 from crm.forecast.review import plan as planning
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import final_check, needs, nodes, problems
+from crm.workflows.protect import final_check, needs, nodes, problems, provider_address
 from crm.workflows.protect.adopt import assume_found
 from crm.workflows.protect.guests import host_comparison, hosts, resources
 from crm.workflows.protect.guests.resources import Design, Guest
@@ -98,6 +98,8 @@ class Takeover:
             return down
         home = places(find(state, name))[0].node
         asked = _from_outside(target, state, guest, home)
+        for ip in list(guest.service.addresses)[: self.design.by_provider]:
+            asked = provider_address.complete(asked, ip, nodes.survey(target, state, (), ip), home)
         remaining = (*self.remarks, *asked.remaining, *final_check.in_faults(target, state, name))
         return Report((f"{name} runs on {home}.", *asked.done), asked.failures, remaining)
 
@@ -207,7 +209,8 @@ class _Inquiry:
         only = self.members if not self.present and len(self.members) < len(self.state.nodes) else ()
         changed = {name: value for name, value in self.parameters.items() if before.get(name) != value}
         stores = tuple(dict.fromkeys(self.stores.values()))
-        return Design(wish.agent, wish.name, changed, self.live, wish.ip, wish.nodes or only, stores, wish.checks)
+        hosts, moved = wish.nodes or only, self.found.by_provider
+        return Design(wish.agent, wish.name, changed, self.live, wish.ip, hosts, stores, wish.checks, moved)
 
 
 def plan(target: Target, configuration: Configuration, wish: GuestRequest, mounted: Sequence[str] = ()) -> Work:

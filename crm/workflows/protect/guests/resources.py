@@ -112,6 +112,7 @@ class Design:
     stores: tuple[Store, ...] = ()
     checks: tuple[str, ...] | None = None
     """None: keep the present ones."""
+    by_provider: bool = False
 
 
 def write(configuration: Configuration, design: Design) -> Guest:
@@ -127,7 +128,8 @@ def write(configuration: Configuration, design: Design) -> Guest:
         resources.new_group(configuration, free_id(root, resources.id_for(design.name)), element.get("id", ""))
     service = Service.of(Reader(root), elements.top(resource_in(root, element.get("id", ""))))
     if design.ip and design.ip not in service.addresses:
-        address = resources.address(configuration, resources.Design(service.name, {}, design.ip, ()), service)
+        wanted = resources.Design(service.name, {}, design.ip, (), by_provider=design.by_provider)
+        address = resources.address(configuration, wanted, service)
         if address not in service.members:
             resource_in(root, service.members[0]).addprevious(resource_in(root, address))
     if design.checks is not None:
