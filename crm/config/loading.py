@@ -76,6 +76,7 @@ def example(
 ) -> Config:
     """Return a checked configuration from names and addresses. Nodes get their ids in order.
 
+    A link whose `ttl` is 0 gets the default of its mode.
     `timers`: the table `[timers]`, in place of `deadtime_ms` and `failover_ms`. Raise ConfigError with all problems.
     """
     document: dict[str, Any] = {
@@ -113,6 +114,8 @@ def _link_as_written(link: Link) -> dict[str, Any]:
     )
     if link.mode == "unicast":
         meaningless += ("fallback",)
+    if not link.ttl:
+        meaningless += ("ttl",)
     return {key: value for key, value in asdict(link).items() if key not in meaningless}
 
 

@@ -208,7 +208,7 @@ def build(wanted: Wanted) -> configuration.Config:
         raise ShellError(f"{len(problems)} problem{'' if len(problems) == 1 else 's'}", tuple(problems))
     this_node = wanted.this_node or own_name([name for name, _ in nodes])
     links = [
-        configuration.Link(wanted.mode, link_port(number, wanted.port), wanted.group if number == 0 else "", "", 1)
+        configuration.Link(wanted.mode, link_port(number, wanted.port), wanted.group if number == 0 else "", "", 0)
         for number in range(max(len(addresses) for _, addresses in nodes))
     ]
     given = [kind for kind in ("ping", "qdisk", "arbiter") if getattr(wanted, kind)]

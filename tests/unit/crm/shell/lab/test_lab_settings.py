@@ -54,3 +54,10 @@ def test_a_node_opens_only_private_folders_that_are_on_its_own_disk(tmp_path):
     assert checkout.parent in disk.to_open([checkout], own_tmp=True)
     assert checkout not in disk.to_open([checkout], own_tmp=True), "the host would see that change"
     assert disk.to_open([checkout], own_tmp=False) == set()
+
+
+@pytest.mark.parametrize(("mode", "group", "hops"), [("unicast", "", 64), ("multicast", "239.1.2.3", 1)])
+def test_unicast_heartbeats_of_a_new_cluster_pass_routers(mode, group, hops):
+    nodes, files = ("n1=10.0.0.2", "n2=10.0.1.2"), (Path("/etc/vigil/vigil.toml"), Path("/etc/keys"))
+    server = build(Wanted("x", nodes, "n1", *files, mode=mode, group=group))
+    assert {link["ttl"] for link in tomllib.loads(config.render(server))["links"]} == {hops}
