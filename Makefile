@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist deb clean
+.PHONY: help setup site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -82,8 +82,9 @@ test-sites: ## random faults, silent faults and upgrades of all workloads
 test-packages: ## packages, pip, Ansible, the takeover from Pacemaker
 test-recipes: ## the recipes, load balancers and the import of keepalived
 test-hosting: ## virtual machines and containers
+test-providers: ## the guides for rented servers, against a mock provider
 test-contracts: ## Debian's agents, systemd and Pacemaker's tools
-test-console test-databases test-folders test-sites test-packages test-recipes test-hosting test-contracts: setup
+test-console test-databases test-folders test-sites test-packages test-recipes test-hosting test-providers test-contracts: setup
 	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
 
 test-applications: setup ## ten real applications; ONLY=gitea,samba chooses among them

@@ -29,7 +29,7 @@ from agents.common.ipc.errors import ApiError
 from crm.shell import main as shell
 from crm.shell.lab import cluster, layout
 from crm.shell.lab.client import ask
-from crm.shell.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
+from crm.shell.lab.layout import Isolation, Lab, LabError, ProviderName, TieBreaker, Timers
 from crm.shell.lab.node_init import MARKER
 
 ANSWER_LIMIT_S = 300.0
@@ -312,6 +312,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
         systemd: bool = False,
         forgetting_disks: bool = False,
         second_link: bool = False,
+        provider: ProviderName | None = None,
         kind: type[LabCluster] = LabCluster,
     ) -> LabCluster:
         lab, _ = cluster.plan(
@@ -328,6 +329,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
             systemd=systemd,
             forgetting_disks=forgetting_disks,
             second_link=second_link,
+            provider=provider,
         )
         each = kind(lab)
         made.append(each)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable
@@ -21,13 +22,16 @@ from crm.shell.commandline.help_page import GroupedHelp
 from crm.shell.lab import cluster, layout
 from crm.shell.lab.client import ask
 from crm.shell.lab.configuration import timers_for
-from crm.shell.lab.layout import Lab, LabError, TieBreaker, Timers
+from crm.shell.lab.layout import Lab, LabError, ProviderName, TieBreaker, Timers
+from crm.shell.lab.provider.faults import Fault
+from crm.shell.lab.provider.server import DIALECTS
 from crm.shell.lab.quorum_disk import QuorumDiskFault
 from crm.shell.lab.volatile_disk import DiskFault
 
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
 P = ParamSpec("P")
 FORM_LIMIT_S = 60.0
+MAX_PROVIDER_S = 3600
 _DISK_WORDS = {
     DiskFault.FAIL: "fails",
     DiskFault.HANG: "hangs",
@@ -74,7 +78,9 @@ def _power(lab: Lab) -> dict[str, dict[str, Any]]:
 def up(
     nodes: Annotated[int, typer.Option(help=f"How many nodes, 1 to {layout.MAX_NODES}.")] = 2,
     name: Name = "lab",
-    tie_breaker: Annotated[TieBreaker, typer.Option(help="What decides an even split.")] = TieBreaker.PING,
+    tie_breaker: Annotated[
+        TieBreaker | None, typer.Option(help="What decides an even split. Default: ping; with a provider, none.")
+    ] = None,
     isolation: IsolationOption = IsolationChoice.AUTO,
     remotes: Annotated[int, typer.Option(help="Number of additional machines for remote nodes.")] = 0,
     deadtime_ms: Annotated[
@@ -98,6 +104,9 @@ def up(
     second_link: Annotated[
         bool, typer.Option("--second-link", help="Heartbeats also use the network of the power switch.")
     ] = False,
+    provider: Annotated[
+        ProviderName | None, typer.Option(help="Rented servers: a mock of this provider has the network and the power.")
+    ] = None,
 ) -> None:
     """Create a lab and power its nodes on."""
     folders = [_agents_folder(folder) for folder in agents or ()]
@@ -105,7 +114,7 @@ def up(
     lab, reason = cluster.plan(
         name,
         nodes=nodes,
-        tie_breaker=tie_breaker,
+        tie_breaker=tie_breaker or (TieBreaker.NONE if provider else TieBreaker.PING),
         isolation_wanted=isolation,
         timers=timers,
         watchdog_ms=watchdog_ms,
@@ -116,14 +125,34 @@ def up(
         remotes=remotes,
         forgetting_disks=forgetting_disks,
         second_link=second_link,
+        provider=provider,
     )
     typer.echo(f"{lab.isolation}: {reason}; powering {', '.join(lab.machines)} on ...", err=True)
     cluster.up(lab)
     took = cluster.wait_for(lambda: cluster.online(lab) == set(lab.nodes), FORM_LIMIT_S, "the cluster has not formed")
     typer.echo(f"lab {name!r} is up: {', '.join(lab.nodes)} have found each other after {took:.1f} s")
     typer.echo(f"  crm lab run {_option(name)}{lab.nodes[0]} -- crm status")
+    if provider:
+        _show_provider(lab, provider)
     if lab.console_base_port:
         _show_console(lab)
+
+
+def _show_provider(lab: Lab, provider: ProviderName) -> None:
+    """Print the commands that set fencing up and protect a service, with the mock in place of the provider."""
+    dialect, run = DIALECTS[provider], f"  crm lab run {_option(lab.name)}"
+    options = f"--option url=http://{layout.OUTSIDE_ADDRESS}{dialect.path}"
+    options += f" --option region={dialect.region}" if dialect.region else ""
+    credential = shlex.quote(str(lab.provider_credential))
+    typer.echo(f"the provider is a mock. Its movable addresses: {', '.join(layout.FLOATING_IPS)} (public), ", nl=False)
+    typer.echo(f"and the free ones of {layout.SUBNET}.0/{layout.PREFIX}")
+    typer.echo(f"{run}{lab.nodes[0]} -- crm fencing setup {provider} --password-file {credential} {options}")
+    if lab.systemd:
+        typer.echo(f"{run}{lab.nodes[0]} -- crm protect nginx --ip {lab.service_address}")
+        typer.echo(f"{run}{layout.CLIENT} -- curl http://{lab.service_address}/")
+    else:
+        typer.echo("  (crm protect needs a lab with --systemd)")
+    typer.echo(f"  crm lab provider status {_option(lab.name)}".rstrip())
 
 
 def _show_console(lab: Lab) -> None:
@@ -182,7 +211,10 @@ def run(
     command: Annotated[list[str], typer.Argument(help="The command and its arguments, after --.")],
     name: Name = "lab",
 ) -> None:
-    """Run a command on a node. There, crm and the other tools talk to that node's daemon."""
+    """Run a command on a node. There, crm and the other tools talk to that node's daemon.
+
+    With "client" in place of a node, the command runs outside, where the clients are.
+    """
     words = command[1:] if command[0] == "--" else command
     if not words:
         raise LabError("which command? crm lab run NODE -- COMMAND ...")
@@ -350,6 +382,78 @@ def arbiter(state: ArbiterState, name: Name = "lab") -> None:
     """Switch the lab's network arbiter off or on."""
     ask(layout.load(name), f"arbiter-{state}")
     typer.echo(f"the arbiter is {'off' if state is ArbiterState.STOP else 'on'}")
+
+
+provider_app = typer.Typer(help="Look at the mock provider, and give it faults.", no_args_is_help=True)
+app.add_typer(provider_app, name="provider")
+Seconds = Annotated[float | None, typer.Option(min=0, max=MAX_PROVIDER_S, help="In seconds.", show_default=False)]
+
+
+def _ask_provider(name: str, do: str, **parameters: Any) -> dict[str, Any]:
+    lab = layout.load(name)
+    if not lab.provider:
+        raise LabError(f"lab {name!r} has no provider (crm lab up --provider {'|'.join(ProviderName)})")
+    return ask(lab, f"provider-{do}", **parameters)
+
+
+@provider_app.command("status")
+@_refusals
+def provider_status(name: Name = "lab") -> None:
+    """Show the provider's servers, addresses and faults, and the number of requests."""
+    found = _ask_provider(name, "status")
+    for node, server in found["servers"].items():
+        labels = "".join(f", {key}={value}" for key, value in server["labels"].items())
+        typer.echo(f"{node}: server {server['id']}, {server['state']}{labels}")
+    for ip, node in found["addresses"].items():
+        typer.echo(f"{ip}: {f'at {node}' if node else 'not assigned'}")
+    faults = ", ".join(f"{fault} ({node})" if node else fault for fault, node in found["faults"])
+    typer.echo(f"faults: {faults or 'none'}\nrequests: {sum(found['requests'].values())}")
+
+
+@provider_app.command("fault")
+@_refusals
+def provider_fault(
+    fault: Fault,
+    node: Annotated[str, typer.Argument(help="Without it, all nodes have the fault.", show_default=False)] = "",
+    times: Annotated[int | None, typer.Option(min=1, help="End the fault after this many requests.")] = None,
+    name: Name = "lab",
+) -> None:
+    """Give the provider a fault, for one node or for all (crm help guide/lab)."""
+    if times and fault is Fault.HANG:
+        raise typer.BadParameter("a hang lasts until crm lab provider heal; expected no --times")
+    _ask_provider(name, "fault", fault=fault, node=node or None, times=times)
+    typer.echo(f"{node or 'all nodes'}: the provider has the fault {fault}")
+
+
+@provider_app.command("heal")
+@_refusals
+def provider_heal(name: Name = "lab") -> None:
+    """End all faults of the provider."""
+    _ask_provider(name, "heal")
+    typer.echo("the provider works")
+
+
+@provider_app.command("assign")
+@_refusals
+def provider_assign(ip: str, node: NodeArgument, name: Name = "lab") -> None:
+    """Give an address to a server without the cluster's knowledge, as in the provider's console."""
+    _ask_provider(name, "assign", ip=ip, node=node)
+    typer.echo(f"{ip}: at {node}")
+
+
+@provider_app.command("times")
+@_refusals
+def provider_times(
+    answer: Seconds = None,
+    power_off: Seconds = None,
+    power_on: Seconds = None,
+    address: Seconds = None,
+    name: Name = "lab",
+) -> None:
+    """Show or change how long the provider needs to answer, to switch the power, and to move an address."""
+    given = {"answer_s": answer, "power_off_s": power_off, "power_on_s": power_on, "address_s": address}
+    now = _ask_provider(name, "times", times={key: value for key, value in given.items() if value is not None})["times"]
+    typer.echo(", ".join(f"{key.removesuffix('_s').replace('_', '-')} {value:g} s" for key, value in now.items()))
 
 
 @app.command()

@@ -23,7 +23,17 @@ from crm.api.client import Client
 from crm.shell.lab import browser, isolation, layout, systemd_init
 from crm.shell.lab.client import ask
 from crm.shell.lab.configuration import write_configuration
-from crm.shell.lab.layout import MAX_NODES, MAX_REMOTES, Isolation, Lab, LabError, TieBreaker, Timers
+from crm.shell.lab.layout import (
+    CLIENT,
+    MAX_NODES,
+    MAX_REMOTES,
+    Isolation,
+    Lab,
+    LabError,
+    ProviderName,
+    TieBreaker,
+    Timers,
+)
 
 KEEPER_LIMIT_S = 60.0
 POLL_S = 0.05
@@ -49,6 +59,7 @@ def plan(
     remotes: int = 0,
     forgetting_disks: bool = False,
     second_link: bool = False,
+    provider: ProviderName | None = None,
 ) -> tuple[Lab, str]:
     """Return the description of a new lab, and the reason for its kind of isolation. Nothing is created yet."""
     layout.check_name(name)
@@ -72,6 +83,8 @@ def plan(
     if (remotes or second_link) and verdict.isolation is not Isolation.MACHINE:
         needs = "remote machines need" if remotes else "a second link needs"
         raise LabError(f"{needs} machine isolation, and this lab would have none: {verdict.reason}")
+    if provider:
+        _check_provider(verdict, remotes, second_link)
     lab = Lab(
         name=name,
         folder=folder,
@@ -90,9 +103,18 @@ def plan(
         remotes=tuple(f"r{number}" for number in range(1, remotes + 1)),
         forgetting_disks=forgetting_disks,
         second_link=second_link,
+        provider=provider,
     )
     layout.check_paths(lab)
     return lab, verdict.reason
+
+
+def _check_provider(verdict: isolation.Verdict, remotes: int, second_link: bool) -> None:
+    """Raise LabError if this lab cannot have a provider."""
+    if verdict.isolation is not Isolation.MACHINE:
+        raise LabError(f"a provider needs machine isolation, and this lab would have none: {verdict.reason}")
+    if remotes or second_link:
+        raise LabError(f"a lab with a provider has no {'remote machines' if remotes else 'second link'}")
 
 
 def _check_systemd(verdict: isolation.Verdict) -> None:
@@ -231,8 +253,10 @@ def _end(pid: int) -> None:
 def enter(lab: Lab, node: str) -> tuple[list[str], dict[str, str]]:
     """Return the words to put before a command that runs on a node, and its environment variables.
 
-    Raise LabError if the node is off.
+    Raise LabError if the node is off. `CLIENT` is the host, with the network of the lab's clients.
     """
+    if node == CLIENT:
+        return _enter_client(lab), dict(os.environ, no_proxy="*", NO_PROXY="*")
     check_node(lab, node)
     state = ask(lab, "status")["nodes"][node]
     if state["power"] != "on" or state["pid"] is None:
@@ -247,6 +271,14 @@ def enter(lab: Lab, node: str) -> tuple[list[str], dict[str, str]]:
     here = ["sh", "-c", 'cd "$0" 2>/dev/null; exec "$@"', str(Path.cwd())]
     login = systemd_init.log_in(systemd_init.groups(str(lab.node_folder(node)))) if lab.systemd else []
     return [*login, "nsenter", "--target", str(state["pid"]), *user, *namespaces, "--", *here], environment
+
+
+def _enter_client(lab: Lab) -> list[str]:
+    ask(lab, "status")  # This raises if the lab is not running.
+    if lab.isolation is Isolation.PROCESS:
+        return []
+    user = ["--user", "--preserve-credentials"] if lab.rootless else []
+    return ["nsenter", "--target", str(_keeper_pid(lab.folder)), *user, "--net", "--"]
 
 
 def run(lab: Lab, node: str, command: list[str], **options: Any) -> subprocess.CompletedProcess[Any]:

@@ -18,6 +18,7 @@ from crm.shell.lab import disk
 from crm.shell.lab.layout import (
     MESSAGING_PORT,
     POWER_SUBNET,
+    PROVIDER_GATEWAY,
     SWITCH_ADDRESS,
     Isolation,
     Lab,
@@ -91,10 +92,10 @@ def node_configuration(lab: Lab, node: str) -> config.Config:
             return config.Endpoint(lab.address(other), port)
         return config.Endpoint("127.0.0.1", port if other == node else lab.relay_port(node, other))
 
-    links = [config.Link("unicast", port, "", "", 1)]
+    links = [config.Link("unicast", port, "", "", 0)]
     addresses = {other: [str(endpoint(other))] for other in lab.nodes}
     if lab.second_link:
-        links.append(config.Link("unicast", SECOND_PORT, "", "", 1))
+        links.append(config.Link("unicast", SECOND_PORT, "", "", 0))
         for other, own in addresses.items():
             own.append(str(config.Endpoint(f"{POWER_SUBNET}.{lab.number(other)}", SECOND_PORT)))
     try:
@@ -144,7 +145,8 @@ def _tie_breaker(lab: Lab, node: str) -> config.TieBreaker:
             return config.TieBreaker()
         case TieBreaker.PING:
             machine = lab.isolation is Isolation.MACHINE
-            target = SWITCH_ADDRESS if machine else f"127.0.0.1:{lab.ping_port(node)}"
+            gateway = PROVIDER_GATEWAY if lab.provider else SWITCH_ADDRESS
+            target = gateway if machine else f"127.0.0.1:{lab.ping_port(node)}"
             # A lab has no data to lose. So fencing may be switched off, to see what happens then.
             return config.TieBreaker("ping", (target,), accept_without_fencing=True)
         case TieBreaker.QDISK:

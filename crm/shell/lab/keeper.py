@@ -2,7 +2,8 @@
 
 On LAB/keeper.sock it answers the requests of `crm lab`, one JSON line each. On TCP it is the power switch that fencing
 uses (`fencing/plugins/fence_vigil_lab`). The answer to `{"action": "off", "plug": "n2"}` is `{"ok": true, "state":
-"off"}`. It is only sent after every process of the node has verifiably ended.
+"off"}`. It is only sent after every process of the node has verifiably ended. In a lab with a provider, the mock of
+its API takes the place of that switch (`provider.site`).
 
 The keeper runs inside the network namespace that `crm lab up` created for it. When it ends, for whatever reason, the
 kernel removes the network, and every node notices the loss of the keeper. The request `crash` cuts a node's power at
@@ -33,6 +34,7 @@ from crm.shell.lab.machine import MachineNode
 from crm.shell.lab.node_init import STOP_LIMIT_S
 from crm.shell.lab.probe import INTERVAL_MS, Probe
 from crm.shell.lab.process import ProcessNode, Relay
+from crm.shell.lab.provider.site import Site
 from crm.shell.lab.quorum_disk import QuorumDiskFault
 from crm.shell.lab.volatile_disk import DiskFault
 from crm.shell.lab.watchdog import Watchdog
@@ -62,6 +64,9 @@ class Keeper:
         kind: type[MachineNode] | type[ProcessNode]
         kind = MachineNode if lab.isolation is Isolation.MACHINE else ProcessNode
         self.nodes: dict[str, MachineNode | ProcessNode] = {name: kind(lab, name) for name in lab.machines}
+        self.site = Site(lab, self._switch_for_provider) if lab.provider else None
+        if self.site:
+            self.nodes = dict(self.site.nodes)
         self.locks = {name: asyncio.Lock() for name in lab.machines}
         self.hellos: dict[str, asyncio.Future[None]] = {}
         self.consoles: dict[str, asyncio.StreamWriter] = {}
@@ -96,12 +101,15 @@ class Keeper:
             "probe-report": self._probe_report,
             "fetch": self._fetch,
             "shutdown": self._shutdown,
+            **(self.site.commands if self.site else {}),
         }
 
     # --- start -------------------------------------------------------------------------------------------------------
 
     async def open(self) -> None:
-        if self.lab.isolation is Isolation.MACHINE:
+        if self.site:
+            await self.site.open()
+        elif self.lab.isolation is Isolation.MACHINE:
             await machine.build_network()
         else:
             await self._open_relays()
@@ -110,7 +118,8 @@ class Keeper:
         if self.lab.watchdog_ms:
             for name in self.lab.nodes:
                 self.watchdogs[name] = Watchdog(self.lab.watchdog(name), lambda name=name: self._bark(name))  # type: ignore[misc]
-        await asyncio.start_server(self._serve_power, self.lab.power_address, self.lab.power_port())
+        if not self.site:
+            await asyncio.start_server(self._serve_power, self.lab.power_address, self.lab.power_port())
         await asyncio.start_unix_server(self._serve, str(self.lab.keeper_socket), limit=LINE_LIMIT)
 
     async def _open_relays(self) -> None:
@@ -140,6 +149,8 @@ class Keeper:
     async def close(self) -> None:
         for probe in self.probes.values():
             await probe.stop()
+        if self.site:
+            await self.site.close()
         await asyncio.gather(*(self._cut_power(name) for name in self.nodes))
         await self._arbiter_stop({})
 
@@ -328,6 +339,10 @@ class Keeper:
             raise LabError("packet loss needs machine isolation")
         if not 0 <= percent <= 100:
             raise LabError(f"loss is 0 to 100 percent, got {percent}")
+        if self.site:
+            self.site.loss_percent = self.loss_percent = percent
+            await self.site.route()
+            return
         with contextlib.suppress(RuntimeError):
             await machine.command("nft", "delete", "table", "bridge", "loss")
         if percent:
@@ -345,8 +360,10 @@ class Keeper:
             raise LabError("a cable needs machine isolation")
         if not self.nodes[request["node"]].powered:
             raise LabError(f"{request['node']} is off; it boots with its cable plugged in")
-        state = "up" if request["up"] else "down"
-        await machine.command("ip", "link", "set", f"lan-{request['node']}"[:15], state)
+        if self.site:
+            await self.site.set_cable(request["node"], up=request["up"])
+        else:
+            await machine.command("ip", "link", "set", f"lan-{request['node']}"[:15], "up" if request["up"] else "down")
         return {}
 
     async def _disk(self, request: Reply) -> Reply:
@@ -468,6 +485,11 @@ class Keeper:
             task = asyncio.create_task(self._start_again(name))
             task.add_done_callback(lambda done: done.exception())
         return {"ok": True, "state": "off" if action == "off" else "on"}
+
+    async def _switch_for_provider(self, name: str, on: bool, caller: str) -> None:
+        async with self.locks[name]:
+            await (self._switch_on(name) if on else self._cut_power(name))
+            self.power_log.append({"at": time.time(), "action": "on" if on else "off", "plug": name, "by": caller})
 
     def _bark(self, name: str) -> None:
         """Reset a node whose watchdog was not fed in time."""

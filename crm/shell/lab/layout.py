@@ -5,6 +5,7 @@
     LAB/keeper.log
     LAB/keeper.pid
     LAB/keys              the cluster's keys
+    LAB/credential        credential for the mock provider, if the lab has one
     LAB/qdisk             the quorum disk that all nodes share, if it is the tie-breaker
     LAB/arbiter/          files of the network arbiter, if it is the tie-breaker
     LAB/NODE/vigil.toml   the node's configuration
@@ -37,6 +38,14 @@ SWITCH_ADDRESS = f"{SUBNET}.254"  # Address of the keeper. It is the ping node, 
 POWER_SUBNET = "10.78.0"  # The power switch has its own network, as in a machine room. Partitions do not cut it.
 POWER_ADDRESS = f"{POWER_SUBNET}.254"
 VIRTUAL_IP = f"{SUBNET}.100"
+# A lab with a provider has other addresses. The public ones are reserved for documentation (RFC 5737, RFC 3849).
+PROVIDER_GATEWAY = f"{SUBNET}.1"
+FIRST_RENTED = 10  # AWS keeps the first addresses of a subnet for itself.
+PUBLIC_SUBNET = "198.51.100"
+OUTSIDE_ADDRESS = "192.0.2.1"  # Address of the provider's API, of the arbiter, and of the clients.
+FLOATING_IPS = ("203.0.113.10", "203.0.113.20")
+FLOATING_IPV6 = "2001:db8:ffff::/64"
+CLIENT = "client"  # `crm lab run` takes it in place of a node.
 POWER_PORT = 6230
 MESSAGING_PORT = 5410
 ARBITER_PORT = 5413
@@ -56,6 +65,11 @@ class TieBreaker(StrEnum):
     PING = "ping"
     QDISK = "qdisk"
     ARBITER = "arbiter"
+
+
+class ProviderName(StrEnum):
+    HETZNER = "hetzner"
+    AWS = "aws"
 
 
 def ports_needed(nodes: int) -> int:
@@ -106,6 +120,8 @@ class Lab:
     """True if a power cut loses what a node has not synced."""
     second_link: bool = False
     """True if heartbeats also use the network of the power switch."""
+    provider: ProviderName | None = None
+    """The provider whose mock controls the network and the power."""
 
     @property
     def machines(self) -> tuple[str, ...]:
@@ -153,6 +169,10 @@ class Lab:
     def shared(self) -> Path:
         return self.folder / "shared"
 
+    @property
+    def provider_credential(self) -> Path:
+        return self.folder / "credential"
+
     def watchdog(self, node: str) -> Path:
         return self.folder / node / "watchdog"
 
@@ -171,10 +191,16 @@ class Lab:
         return number if number < int(VIRTUAL_IP.rpartition(".")[2]) else number + 1
 
     def address(self, node: str) -> str:
-        return f"{SUBNET}.{self.number(node)}" if self.isolation is Isolation.MACHINE else "127.0.0.1"
+        number = self.number(node) + (FIRST_RENTED if self.provider else 0)
+        return f"{SUBNET}.{number}" if self.isolation is Isolation.MACHINE else "127.0.0.1"
+
+    def public_address(self, node: str) -> str:
+        return f"{PUBLIC_SUBNET}.{FIRST_RENTED + self.number(node)}"
 
     @property
     def power_address(self) -> str:
+        if self.provider:
+            return OUTSIDE_ADDRESS
         return POWER_ADDRESS if self.isolation is Isolation.MACHINE else "127.0.0.1"
 
     # With process isolation, the ports are in blocks from base_port.
@@ -224,6 +250,8 @@ class Lab:
 
     @property
     def service_address(self) -> str:
+        if self.provider:
+            return FLOATING_IPS[0]
         return VIRTUAL_IP if self.isolation is Isolation.MACHINE else "127.0.0.1"
 
     def environment(self, node: str) -> dict[str, str]:
@@ -234,6 +262,8 @@ class Lab:
             "VIGIL_CONFIG": str(self.config(node)),
             "VIGIL_LAB_SHARED": str(self.shared),
         }
+        if self.provider:  # The host's proxy cannot be reached from a node.
+            found["no_proxy"] = found["NO_PROXY"] = "*"
         if self.agents:
             inherited = [part for part in os.environ.get("VIGIL_OCF_PATH", "").split(":") if part]
             found["VIGIL_OCF_PATH"] = ":".join(dict.fromkeys((*self.agents, *inherited)))
@@ -302,6 +332,7 @@ def load(name: str) -> Lab:
             remotes=tuple(data.get("remotes", ())),
             forgetting_disks=bool(data.get("forgetting_disks")),
             second_link=bool(data.get("second_link")),
+            provider=ProviderName(data["provider"]) if data.get("provider") else None,
         )
     except (KeyError, TypeError, ValueError) as error:
         raise LabError(f"{path} is damaged ({error!r}); crm lab down --name {name} removes the lab") from None

@@ -24,6 +24,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 from agents.common.linux.syscalls import pidfd_open
 from crm.shell.lab import systemd_init, volatile_disk
@@ -58,17 +59,17 @@ SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 PACKAGES = {"nft": "nftables", "ip": "iproute2"}
 
 
-async def command(*words: str) -> None:
-    """Run a command until it ends. Raise RuntimeError with its output if it fails, or if it is not installed."""
+async def command(*words: str, text: str = "") -> None:
+    """Run a command with this input. Raise RuntimeError with its output if it fails, or if it is not installed."""
     program = shutil.which(words[0], path=f"{os.environ.get('PATH', os.defpath)}:{SYSTEM_PATH}")
     if program is None:
         raise RuntimeError(
             f"the program {words[0]} is not installed here (Debian's package: {PACKAGES.get(words[0], words[0])})"
         )
     process = await asyncio.create_subprocess_exec(
-        program, *words[1:], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE
+        program, *words[1:], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE
     )
-    _, errors = await process.communicate()
+    _, errors = await process.communicate(text.encode())
     if process.returncode != 0:
         raise RuntimeError(f"{' '.join(words)}: {errors.decode(errors='replace').strip()}")
 
@@ -204,7 +205,7 @@ class MachineNode:
             await asyncio.sleep(RELEASE_POLL_S)
         self._disk = None
 
-    async def plug_in(self, init_pid: int) -> list[dict[str, str]]:
+    async def plug_in(self, init_pid: int) -> list[dict[str, Any]]:
         """Connect the cables of a node whose process 1 has started.
 
         Return the name and the address of each interface.
@@ -217,6 +218,9 @@ class MachineNode:
             self._disk = volatile_disk.Disk(self.lab.disk(self.name), init_pid)
         if self.quorum_disk:
             self.quorum_disk.serve()
+        return await self.connect_cables(init_pid)
+
+    async def connect_cables(self, init_pid: int) -> list[dict[str, Any]]:
         number = self.lab.number(self.name)
         for kind, bridge in (("lan", f"lan{self.part}"), ("pwr", "power0")):
             outside = f"{kind}-{self.name}"[:15]
@@ -231,6 +235,14 @@ class MachineNode:
             {"interface": "eth0", "address": f"{SUBNET}.{number}/{PREFIX}", "gateway": SWITCH_ADDRESS},
             {"interface": "eth1", "address": f"{POWER_SUBNET}.{number}/{PREFIX}"},
         ]
+
+    async def remove_cables(self) -> None:
+        await self.delete_links([f"{kind}-{self.name}"[:15] for kind in ("lan", "pwr")])
+
+    async def delete_links(self, names: list[str]) -> None:
+        for name in names:
+            with contextlib.suppress(RuntimeError):  # The cable may have been removed with its namespace.
+                await command("ip", "link", "delete", name)
 
     async def replug(self, part: int) -> None:
         self.part = part
@@ -252,9 +264,7 @@ class MachineNode:
         if self._process is None:
             return
         if self.init_pid is not None:
-            for kind in ("lan", "pwr"):
-                with contextlib.suppress(RuntimeError):  # The cable may have been removed with its namespace.
-                    await command("ip", "link", "delete", f"{kind}-{self.name}"[:15])
+            await self.remove_cables()
         disk = None  # A node that has ended by itself has unmounted its disk.
         if self.init_pid is not None and self._ended is not None and not self._ended.done():
             if disk := self._disk:

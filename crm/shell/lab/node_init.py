@@ -86,15 +86,18 @@ def same_as_the_host(arguments: argparse.Namespace) -> list[str]:
     return [str(lab), *map(str, disk.programs()), *agents]
 
 
-def bring_network_up(cables: list[dict[str, str]]) -> None:
+def bring_network_up(cables: list[dict[str, Any]]) -> None:
     """Configure the node's network interfaces, and allow ping without root.
 
-    `cables`: for each interface its name, its address with prefix, and optionally the default gateway.
+    `cables`: for each interface its name, its address with prefix, and optionally the default gateway, its MTU,
+    and further routes.
     """
     _sh("ip", "link", "set", "lo", "up")
     for cable in cables:
         _sh("ip", "address", "add", cable["address"], "dev", cable["interface"])
-        _sh("ip", "link", "set", cable["interface"], "up")
+        _sh("ip", "link", "set", cable["interface"], "up", *(("mtu", str(cable["mtu"])) if "mtu" in cable else ()))
+        for route in cable.get("routes", ()):
+            _sh("ip", "route", "add", *route.split(), "dev", cable["interface"])
         if "gateway" in cable:
             _sh("ip", "route", "add", "default", "via", cable["gateway"])
     for name, value in (("ping_group_range", "0 2147483647"), ("ip_nonlocal_bind", "0")):

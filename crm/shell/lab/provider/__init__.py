@@ -2,7 +2,7 @@
 
 It needs only the standard library. Read in this order: `project` (the core: servers, addresses and actions, with a
 clock and without I/O), `faults`, `dialect` (what every request goes through), `hetzner` and `aws` (the two APIs), and
-`server` (HTTP).
+`server` (HTTP). A lab adds `router` (its network) and `site` (which makes that network and the power follow the mock).
 
 Tests start it on loopback with `tests/mock_provider.py`:
 

@@ -162,7 +162,7 @@ class Aws(Dialect):
         action = project.order(Kind.ASSIGN, machine, caller, form["Action"], address)
         for other in project.addresses:  # A private address has one public address. The new one replaces the old one.
             if other is not address and other.holder is machine:
-                project.order(Kind.UNASSIGN, None, caller, "", other).fails = action.fails
+                project.order(Kind.UNASSIGN, None, caller, None, other).fails = action.fails
         return {"return": "true", "associationId": _id("eipassoc", action.number)}
 
     def _assign_private(self, form: Form, caller: str) -> Tree:

@@ -226,7 +226,7 @@ class Hetzner(Dialect):
             "labels": machine.labels,
             "public_net": {
                 "ipv4": own | {"ip": machine.public_ip, "dns_ptr": f"{machine.name}.example"},
-                "ipv6": own | {"ip": f"2001:db8:{machine.number:x}::/64", "dns_ptr": []},
+                "ipv6": own | {"ip": machine.ipv6, "dns_ptr": []},
                 "floating_ips": [each.number for each in project.addresses if each.holder is machine],
             },
             "private_net": [{"network": NETWORK_ID, "ip": machine.private_ip, "alias_ips": machine.aliases}],

@@ -58,6 +58,10 @@ class Machine:
     labels: dict[str, str] = field(default_factory=dict)
     aliases: tuple[str, ...] = ()
 
+    @property
+    def ipv6(self) -> str:
+        return f"2001:db8:{self.number:x}::/64"
+
 
 @dataclass(slots=True)
 class Address:
@@ -133,14 +137,17 @@ class Project:
         kind: Kind,
         machine: Machine | None,
         caller: str,
-        operation: str,
+        operation: str | None,
         address: Address | None = None,
         aliases: tuple[str, ...] = (),
     ) -> Action:
-        """Start an action. `aliases` replace those of the server, and other servers lose them."""
+        """Start an action. `aliases` replace those of the server, and other servers lose them.
+
+        Without an operation, the action comes from no request, and no fault hits it.
+        """
         times, now = self.times, self.now()
         needs_s = {Kind.POWER_OFF: times.power_off_s, Kind.POWER_ON: times.power_on_s}.get(kind, times.address_s)
-        fails = self.faults.strikes(Fault.FAIL_ACTION, caller, operation)
+        fails = operation is not None and self.faults.strikes(Fault.FAIL_ACTION, caller, operation)
         self._last_action += 1
         action = Action(self._last_action, kind, machine, caller, now, now + needs_s, fails, address, aliases)
         self.actions[action.number] = action
