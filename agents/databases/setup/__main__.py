@@ -31,8 +31,7 @@ def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
     ports = (found.settings.get("port", _PORTS[service][0]), *_PORTS[service][1:])
     closed = network.closed_ports(job, ports, by_name=service == "redis")
     problems = (*found.problems, *network.problems(job), *closed)
-    moved = {"provider": provider} if (provider := network.provider_of(job.ip)) else {}
-    return asdict(replace(found, problems=problems, settings={**found.settings, **moved}))
+    return asdict(replace(found, problems=problems, settings={**found.settings, **network.describe_provider(job.ip)}))
 
 
 if __name__ == "__main__":

@@ -25,9 +25,10 @@ def _offer(ip: str) -> cloud.Offer | None:
     return cloud.inspect(ip)
 
 
-def provider_of(ip: str) -> str:
-    """Return the provider whose API moves an address, else ""."""
-    return offer.provider if (offer := _offer(ip)) else ""
+def describe_provider(ip: str) -> dict[str, str]:
+    """Return the settings that tell the wizard how a provider moves an address. There are none for other addresses."""
+    offer = _offer(ip)
+    return {"provider": offer.provider, **({"translated": "yes"} if offer.translated else {})} if offer else {}
 
 
 def network_of(ip: str) -> str:

@@ -19,6 +19,7 @@ from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
 from agents.common.linux import mount_table
+from agents.common.net.routed import find_way
 from agents.common.process import programs
 from agents.common.secrecy import covered
 from agents.runner.host import StepError, has_systemd, need, run
@@ -43,6 +44,7 @@ ENFORCING = Path("/sys/module/module/parameters/sig_enforce"), Path("/sys/kernel
 """These tell whether the kernel loads only signed modules, as it does with Secure Boot."""
 _FILE_SYSTEMS: Final = ("ext4", "xfs")
 """They write a preallocated file in place, and with direct I/O."""
+_HOST_PREFIX: Final = 32
 
 
 def inspect(order: Order, commands: str = COMMANDS) -> Host:
@@ -262,8 +264,13 @@ def _links() -> Iterator[Link]:
     for interface in json.loads(run("ip", "-json", "address", "show", "up")):
         for each in interface.get("addr_info", ()):
             if each.get("scope") == "global" and not any(map(each.get, ("secondary", "temporary", "tentative"))):
-                address = f"{each['local']}/{each['prefixlen']}"
+                address = f"{each['local']}/{_find_prefix(each['local'], each['prefixlen'])}"
                 yield Link(address, interface["ifname"] in routed, each["local"] in named)
+
+
+def _find_prefix(ip: str, own: int) -> str:
+    """Return the prefix length of an address's network. A rented server has a /32, and a route to that network."""
+    return str(own) if own != _HOST_PREFIX else find_way(ip).network.partition("/")[2] or str(own)
 
 
 def _volume_groups() -> tuple[dict[str, int], dict[str, str]]:

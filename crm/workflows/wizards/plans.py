@@ -76,11 +76,13 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
         *_of_cluster(cib, found),
         *_of_servers(found, given["primary"]),
     ]
-    moved = [given["ip"]] * any("provider" in each.settings for each in found.values())
+    told = {given["ip"]: {name for each in found.values() for name in each.settings}}
     if given.get("read_ip") and not problems:
         answers = target.call("database.inspect", **request | {"ip": given["read_ip"]})
         problems = [f"{node}: {problem}" for node, each in answers.items() for problem in each["problems"]]
-        moved += [given["read_ip"]] * any("provider" in each.get("settings", ()) for each in answers.values())
+        told[given["read_ip"]] = {name for each in answers.values() for name in each.get("settings", ())}
+    moved, translated = ([ip for ip in told if name in told[ip]] for name in ("provider", "translated"))
+    problems += ["a server can have one Elastic IP; expected a private address as read_ip"] * (len(translated) > 1)
     if problems:
         raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
 
@@ -106,6 +108,7 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
         (UNKNOWN_CLIENTS if shared.get("network") == "" else STEPS[recipe.name]).format(**given),
     )
     questions = [f"{node} has data of its own, which will not be served." for node in others if found[node].has_data]
+    questions += (address_resources.ELASTIC_IP.format(ip=ip) for ip in translated)
     if found[first].has_data and found[first].running:
         questions.append(f"The database on {first} stops for its clients until the set-up has ended.")
     request |= {"servers": shared["servers"], "folder": shared["folder"]}

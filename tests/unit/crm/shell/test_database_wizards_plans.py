@@ -111,3 +111,22 @@ def test_a_broken_file_of_redis_is_refused(tmp_path, text, problem):
     (tmp_path / "main").write_text(text.format(tmp_path / "main"))
     with pytest.raises(StepError, match=problem):
         redis.settings(tmp_path / "main")
+
+
+@pytest.mark.parametrize("name", ["postgresql", "mariadb", "redis"])
+def test_an_address_of_the_provider_gets_its_agent(name):
+    rented = Found((), SETTINGS | {"provider": "Hetzner Cloud"})
+    more = {} if name == "redis" else {"read_ip": "192.0.2.90"}
+    text = plan(name, found=dict.fromkeys(("n1", "n2", "n3"), rented), **more).text
+    assert "IPaddr" not in text
+    assert text.count("ocf:vigil:CloudAddress") == text.count("op start timeout=90s") == 1 + len(more)
+
+
+def test_an_elastic_ip_needs_consent_and_admits_no_clients():
+    rented = Found((), SETTINGS | {"provider": "Amazon EC2", "translated": "yes", "network": ""})
+    found = dict.fromkeys(("n1", "n2", "n3"), rented)
+    made = plan(found=found)
+    assert "replaces the public address" in made.questions[0]
+    assert "clients=" not in made.text and "set clients NETWORK" in made.steps[-1]
+    with pytest.raises(recipes.WizardError, match="one Elastic IP"):
+        plan(found=found, read_ip="192.0.2.8")
