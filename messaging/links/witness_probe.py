@@ -7,8 +7,7 @@ The sockets exist only while it asks. At other times this process receives none 
 is a broadcast, so it asks one witness at a time, and only one in each round of a lasting silence.
 
 A firewall on this node lets ARP through, even if it drops all that clients send. So the witness that has answered also
-gets a ping. If it used to answer that and no longer does, this node is *deaf*. But the witness may have begun to drop
-pings. So a deaf node counts as cut off only until the other half has had the time to fence it.
+gets a ping. `messaging.links.deafness` judges the answers, and a deaf node counts as cut off.
 
 If there are no witnesses, it checks whether the links to the clients are up. Uncertain results are valid for `HOLD_S`:
 no carrier without any witness, or no answer from machines that are not gateways.
@@ -30,8 +29,9 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
 
-from messaging.config import MessagingConfig
+from messaging.config import HOSTS, MessagingConfig
 from messaging.links import arp, witnesses
+from messaging.links.deafness import Contact, Deafness
 from messaging.links.echo import Echo
 from messaging.links.witnesses import Outlook, Tables, Witness
 from messaging.quorum.network_state import Finding, look_ms
@@ -45,7 +45,7 @@ assume that there is no other half.
 
 DEAF_DEADTIMES = 2
 """A node may turn deaf a deadtime before the split, and the other half needs another one for its tie-breaker. So
-deafness is valid for so many deadtimes longer than `HOLD_S`.
+lost pings count by themselves for so many deadtimes longer than `HOLD_S`.
 """
 
 QUIET_S = 60.0
@@ -84,9 +84,9 @@ class WitnessProbe:
         self._answers: frozenset[str] = frozenset()
         self._last_answer = ""
         self._dark_rounds = 0
-        self._pinged = ""
-        """The last witness that has answered a ping."""
-        self._deaf_since_s: float | None = None
+        self._deafness = Deafness(HOLD_S)
+        self._ports: dict[str, int] = {}
+        """The addresses of the other members, each with the port of its streams."""
         self._quiet_until_s = time.monotonic() + QUIET_S
         self._has_clients = asyncio.Event()
         """Ends the rest when the first address is known."""
@@ -100,9 +100,11 @@ class WitnessProbe:
     def relist(self, config: MessagingConfig) -> None:
         """Use other nodes, addresses or timers from now on."""
         self._look_s = look_ms(config.timers.deadtime_ms) / 1000
-        self._deaf_s = HOLD_S + DEAF_DEADTIMES * config.timers.deadtime_ms / 1000
+        self._deafness.grace_s = HOLD_S + DEAF_DEADTIMES * config.timers.deadtime_ms / 1000
         self._own = [end.host for end in config.node(config.node_id).endpoints]
         self._members = [end.host for node in config.nodes for end in node.endpoints]
+        others = (end for node in config.nodes if node.node_id != config.node_id for end in node.endpoints)
+        self._ports = {HOSTS.get(end.host, end.host): end.port for end in others}
 
     def serve(self, addresses: Collection[str]) -> None:
         """Store the addresses of the cluster's resources, which decide which networks count."""
@@ -137,7 +139,8 @@ class WitnessProbe:
         loop = asyncio.get_running_loop()
         while True:
             self._choose(in_the_dark=self._word is Finding.BLIND and loop.time() - self._bright_s <= FORGET_S)
-            self._answers = await self._round(self._turns(urgent=urgent))
+            self._answers = await self._round(self._turns(urgent=urgent), self._outlook.witnesses)
+            self._last_answer = min(self._answers, default=self._last_answer)
             word = self._judge(urgent=urgent)
             if word is not Finding.BLIND:
                 self._bright_s = loop.time()
@@ -153,17 +156,34 @@ class WitnessProbe:
     async def _is_deaf(self, *, urgent: bool) -> bool:
         """Ping the witness that has just answered. Only a regular check waits for one that may never answer pings."""
         witness = next(each for each in self._outlook.witnesses if each.address in self._answers)
-        is_known, now_s = witness.address == self._pinged, time.monotonic()
+        deafness, now_s = self._deafness, time.monotonic()
         may_learn = not urgent and (bool(self._resources) or now_s >= self._quiet_until_s)
-        if (is_known or may_learn) and await _answers_ping(witness, PING_SHARE * self._look_s):
-            self._pinged, self._deaf_since_s = witness.address, None
-            return False
-        if is_known and self._deaf_since_s is None:
-            self._deaf_since_s = now_s
+        is_asked = deafness.expects_answer(witness.address) or may_learn
+        if is_asked and await _answers_ping(witness, PING_SHARE * self._look_s):
+            deafness.on_answer(witness.address)
+        elif deafness.on_silence(witness.address, now_s):
             log.warning("%s answers ARP, but no ping any more: does a firewall drop all input here?", witness.address)
-        if self._deaf_since_s is not None and now_s - self._deaf_since_s > self._deaf_s:
-            self._pinged, self._deaf_since_s = "", None
-        return self._deaf_since_s is not None
+        elif not urgent and deafness.needs_contact(now_s):
+            contact = await self._contact_members(witness.interface)
+            if deafness.on_contact(contact):
+                log.warning("another member answers ARP and nothing else, so this node's firewall keeps it out")
+        return deafness.is_deaf
+
+    async def _contact_members(self, interface: str) -> Contact:
+        """Ask the machines of the other members, on the witness's interface if they have addresses there."""
+        try:
+            members = witnesses.members_near(kernel_tables(), self._ports, interface)
+        except ValueError:  # `_choose` reports that.
+            members = []
+        if not members:
+            return Contact.UNKNOWN
+        alive = await self._round(witnesses.take_turns(members, ""), members)
+        for each in (each for each in members if each.address in alive):
+            if await _answers_ping(each, self._look_s):
+                return Contact.IP
+            if await _accepts_connection(each.address, self._ports[each.address], DARK_REST_S):
+                return Contact.IP
+        return Contact.ONLY_ARP if alive else Contact.NONE
 
     def _judge(self, *, urgent: bool) -> Finding:
         """Return what the last check shows: answers or silence of the witnesses, else the carrier of the links."""
@@ -204,25 +224,31 @@ class WitnessProbe:
         self._dark_rounds = self._dark_rounds + 1 if is_dark else 0
         return [turns[self._dark_rounds % len(turns)]] if turns and self._dark_rounds > 1 else turns
 
-    async def _round(self, turns: Sequence[Witness]) -> frozenset[str]:
-        """Ask until a witness answers. Return the addresses that have answered."""
+    async def _round(self, turns: Sequence[Witness], wanted: Collection[Witness]) -> frozenset[str]:
+        """Ask until one of the `wanted` machines answers. Return the addresses that have answered."""
         loop = asyncio.get_running_loop()
         heard = asyncio.Event()
         answers: set[str] = set()
+        known = {each.address for each in wanted}
+
+        def read(asker: arp.Asker) -> None:
+            answers.update(known.intersection(asker.answers()))
+            if answers:
+                heard.set()
+
         with contextlib.ExitStack() as stack:
             askers: dict[tuple[str, int], arp.Asker] = {}
             for way in {(each.interface, each.version) for each in turns}:
                 with contextlib.suppress(OSError):  # a missing interface counts as no answer
                     askers[way] = asker = self._open(*way)
                     stack.callback(asker.close)
-                    loop.add_reader(asker.fileno(), self._read, asker, answers, heard)
+                    loop.add_reader(asker.fileno(), read, asker)
                     stack.callback(loop.remove_reader, asker.fileno())
             for witness in turns:
                 if (witness.interface, witness.version) in askers:
                     askers[witness.interface, witness.version].ask(witness.address)
                 if await _is_set_within(heard, self._look_s / len(turns)):
                     break
-        self._last_answer = min(answers, default=self._last_answer)
         return frozenset(answers)
 
     def _open(self, interface: str, version: int) -> arp.Asker:
@@ -233,12 +259,16 @@ class WitnessProbe:
             log.warning("this node cannot ask whether it has its network: packet sockets are not permitted here")
             raise
 
-    def _read(self, asker: arp.Asker, answers: set[str], heard: asyncio.Event) -> None:
-        known = {each.address for each in self._outlook.witnesses}
-        for who in asker.answers():
-            if who in known:
-                answers.add(who)
-                heard.set()
+
+async def _accepts_connection(address: str, port: int, limit_s: float) -> bool:
+    """Return whether a TCP port answers. A refusal does not count, because this node's firewall may have sent it."""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    with contextlib.suppress(OSError), socket.socket(family) as knocker:  # also a timeout
+        knocker.setblocking(False)
+        async with asyncio.timeout(limit_s):
+            await asyncio.get_running_loop().sock_connect(knocker, (address, port))
+        return True
+    return False
 
 
 async def _answers_ping(witness: Witness, limit_s: float) -> bool:

@@ -165,6 +165,12 @@ def neighbours_on(tables: Tables, interface: str, excluded: Collection[str]) -> 
     return heapq.nsmallest(MAX_WITNESSES, near)
 
 
+def members_near(tables: Tables, addresses: Collection[str], interface: str) -> list[Witness]:
+    """Return the members that ARP can reach: those on an interface, or if there are none, those on the others."""
+    found = [Witness(each, near) for each in sorted(addresses) if (near := interface_of(tables, each))]
+    return [each for each in found if each.interface == interface] or found
+
+
 def take_turns(asked: Sequence[Witness], first: str) -> list[Witness]:
     """Return whom the questions of one check go to: each witness in turn, beginning with the address `first`."""
     ordered = sorted(asked, key=lambda each: each.address != first)

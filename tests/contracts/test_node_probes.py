@@ -44,7 +44,7 @@ from messaging.links import witness_probe
 witness_probe.DARK_REST_S = 0.01
 witness_probe.has_carrier = lambda _: True  # /sys shows the host's interfaces.
 async def main():
-    node, words = Some(endpoints=[Some(host="192.0.2.1")]), asyncio.Queue()
+    node, words = Some(node_id=1, endpoints=[Some(host="192.0.2.1")]), asyncio.Queue()
     config = Some(timers=Some(deadtime_ms=4000), node_id=1, nodes=[node], node=lambda _: node)
     probe = witness_probe.WitnessProbe(config, words.put_nowait)
     probe.start()

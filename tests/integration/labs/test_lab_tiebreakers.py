@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 from conftest import WEB, LabCluster, web_service
-from test_lab_qdisk import come_back, master, views_of
+from test_lab_qdisk import come_back, master, quorum_of, views_of, wait_fenced
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.lab import cluster
@@ -247,8 +247,8 @@ def drop_packets(made: LabCluster, node: str, hook: str, rule: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
-def serving(make_lab: MakeLab, tie_breaker: TieBreaker) -> LabCluster:
-    made = make_lab(tie_breaker=tie_breaker, timers=UNHURRIED)
+def serving(make_lab: MakeLab, tie_breaker: TieBreaker, **options: bool) -> LabCluster:
+    made = make_lab(tie_breaker=tie_breaker, timers=UNHURRIED, **options)
     made.configure(web_service(made.lab, action="off"))
     made.watch()
     made.first_answer(0.0, limit_s=LIMIT_S)
@@ -289,6 +289,41 @@ def test_a_survivor_that_has_just_begun_to_drop_pings_still_takes_over(make_lab:
     at = made.ask("crash", node=victim)["at"]
     made.first_answer(time.time(), by=made.other(victim), limit_s=LIMIT_S)
     assert resets_since(made, at) == {victim}
+
+
+def log_has(made: LabCluster, node: str, words: str) -> Callable[[], bool]:
+    return lambda: words in made.lab.log(node).read_text()
+
+
+@pytest.mark.extended
+@pytest.mark.needs("nft", "root", "loop devices", "/dev/fuse")
+def test_a_deaf_node_waits_while_the_healthy_one_lives_without_its_quorum_disk(make_lab: MakeLab) -> None:
+    made = serving(make_lab, TieBreaker.QDISK, forgetting_disks=True)
+    made.ask("quorum-disk", node="n1", fault="fail")
+    made.wait(lambda: master(made) == "n2", "n2 does not become master", LIMIT_S)
+    at = time.time()
+    drop_packets(made, "n2", "input", "iifname eth0")
+    made.wait(log_has(made, "n2", "answers ARP and nothing else"), "n2 does not find n1 alive", LIMIT_S)
+    assert not resets_since(made, at) and not quorate(made, "n2")
+    made.ask("quorum-disk", node="n1", fault="resume")
+    made.wait(lambda: bool(resets_since(made, at)), "nobody was reset", LIMIT_S)
+    made.first_answer(time.time(), by="n1", limit_s=LIMIT_S)
+    assert resets_since(made, at) == {"n2"}
+
+
+@pytest.mark.extended
+def test_the_last_node_of_a_pair_serves_on_when_its_arbiter_goes_away(make_lab: MakeLab) -> None:
+    made = serving(make_lab, TieBreaker.ARBITER)
+    last = made.server()
+    wait_fenced(made, made.other(last), made.ask("crash", node=made.other(last))["at"])
+    made.wait_idle(last)
+    before = len(views_of(made, last))
+    made.wait(lambda: quorum_of(made, last)["evidence"], "the last node does not take the vote", LIMIT_S)
+    made.ask("arbiter-stop")
+    made.wait(lambda: not quorum_of(made, last)["evidence"], "the arbiter's vote does not end", LIMIT_S)
+    assert quorate(made, last)
+    assert not [view for view in views_of(made, last)[before:] if "; quorate:" not in view]
+    made.first_answer(time.time(), by=last, limit_s=LIMIT_S)
 
 
 def quorate(made: LabCluster, node: str) -> bool | None:
