@@ -71,6 +71,8 @@ class Result:
     """The `stamp` of each path on which the result depends. The check is repeated when one changes."""
     answered: Sequence[str] = ()
     """The URLs at which a client is served."""
+    silence: Mapping[str, Any] = field(default_factory=dict)
+    """The last time in which a client got no answer (`crm.health.checks.silences`)."""
     settings: Mapping[str, str] = field(default_factory=dict)
     """The marks of `agents.checks.settings`, by path."""
     settings_since_s: int | None = None

@@ -110,6 +110,11 @@ class Recorder:
         self._witness.add(piece for each in services for piece in before_notice(each, onset, now_ms, why))
         self._lookout.news = True
 
+    def suspect(self, services: Sequence[str], node: str, onset: Onset | None) -> None:
+        """See `AvailabilityObserver.on_silence`."""
+        for each in services:
+            self._lookout.on_silence(each, node, onset)
+
     def _end_tasks(self) -> None:
         for task in self._tasks:
             task.cancel()

@@ -25,6 +25,7 @@ from crm.daemon.observers.availability import Recorder
 from crm.health.availability.recorder import Onset
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT, ClientAnswers, askers
 from crm.health.checks.firewalls import Door, Firewalls
+from crm.health.checks.silences import Silence, SilenceWatch
 
 EAGER: Final = 6
 """So many attempts follow each other quickly while a new service has not answered."""
@@ -36,10 +37,9 @@ class _Service:
     asking: ClientAnswers = field(default_factory=ClientAnswers)
     firewalls: Firewalls = field(default_factory=Firewalls)
     attempts: int = 0
-    silent_ms: int = 0
-    """The beginning of the silence that is not recorded yet, since the epoch."""
-    answered: tuple[str, int] = ("", 0)
-    """The node and the time of the last answer, if only silence has followed."""
+    silences: SilenceWatch = field(default_factory=SilenceWatch)
+    recorded_ms: int = 0
+    """The silence before this time, since the epoch, is dealt with."""
 
 
 def _identity(check: Check, *, whole: bool = False) -> str:
@@ -81,7 +81,25 @@ class ClientChecks:
 
     async def ask(self, check: Check, round_ms: int) -> Result | None:
         asked, tried = await asyncio.gather(self._ask(check), self._try_firewalls(check, round_ms))
-        return asked and replace(asked, obstacles=(*asked.obstacles, *tried.obstacles), open_on=tried.open_on)
+        own = (self._services.get(_identity(check)) or _Service()).silences.last
+        self._suspect(check, own)
+        if asked is None:
+            return None
+        obstacles, silence = (*asked.obstacles, *tried.obstacles), own._asdict() if own else {}
+        return replace(asked, obstacles=obstacles, open_on=tried.open_on, silence=silence)
+
+    def _suspect(self, check: Check, own: Silence | None) -> None:
+        """Tell the record since when no member has had an answer. That dates the outage if the service ends now."""
+        if not (home := self._runs_on(check)):
+            return
+        others = self._of_others(check)
+        told = () if any(each.answered for each in others) else (own, *(Silence.of(each.silence) for each in others))
+        onsets = (Onset(each.worked_ms, each.first_ms) for each in told if each and each.lasts and each.node == home)
+        has_answer = bool(self._home(check)) and not (own and own.lasts)
+        self._availability.suspect(_working(check), home, None if has_answer else min(onsets, default=None))
+
+    def _of_others(self, check: Check) -> list[Result]:
+        return list(self._board.results(check.key, {*self._board.members} - {self._me}))
 
     async def _try_firewalls(self, check: Check, round_ms: int) -> Result:
         """Try the service's ports at the node whose next member this one is."""
@@ -126,19 +144,21 @@ class ClientChecks:
         answers = await asyncio.gather(*(in_loose_thread(partial(ask, each)) for each in urls))
         if not home or home != self._home(check):
             service.asking.pause()
-            service.silent_ms, service.answered = 0, ("", 0)
+            service.silences.pause()
             return Result()
         result = service.asking.judge(home, offered, dict(zip(urls, answers, strict=True)))
-        service.silent_ms = (service.silent_ms or began_ms) if service.asking.proven and all(answers) else 0
-        if not service.silent_ms:
-            service.answered = (home, began_ms) if "" in answers else ("", 0)
-        if result and result.obstacles and service.silent_ms:
-            others = self._board.results(check.key, {*self._board.members} - {self._me})
-            if not any(each.answered for each in others) and self._has_network(check):
+        if service.asking.proven and all(answers) and self._has_network(check):
+            service.silences.on_silence(home, began_ms)
+        elif "" in answers:
+            service.silences.on_answer(home, began_ms)
+        else:
+            service.silences.pause()
+        if result and result.obstacles and (silence := service.silences.last) and silence.lasts:
+            if not any(each.answered for each in self._of_others(check)):
                 text = f"it ran on {home}, but gave no answer at {result.obstacles[0].cause}"
-                worked_ms = service.answered[1] if service.answered[0] == home else service.silent_ms
-                self._availability.note_silence(_working(check), Onset(worked_ms, service.silent_ms), text)
-            service.silent_ms, service.answered = began_ms, ("", 0)
+                onset = Onset(silence.worked_ms, silence.first_ms).not_before(service.recorded_ms)
+                self._availability.note_silence(_working(check), onset, text)
+            service.recorded_ms = began_ms
         await self._save()
         return result
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from crm.health.availability.from_events import FOREVER_MS, Kind, State
 from crm.health.availability.record import Evidence
@@ -22,6 +22,17 @@ SHORT_STALL_MS: Final = 10_000
 """A shorter stall is only recorded. DRBD has one whenever it loses its peer, and a small package at each upgrade."""
 UNSTEADY_FAULTS: Final = 3
 UNSTEADY_MS: Final = 600_000
+LEAST_UP_MS: Final = 2000
+"""A service that cannot have worked for so long between two outages has had only one."""
+MAX_INTERRUPTIONS: Final = 100
+"""So many outages of each primitive are remembered one by one."""
+
+
+class Interruption(NamedTuple):
+    """One outage without any uptime in it."""
+
+    onset: Onset
+    end_ms: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +51,8 @@ class Downtime:
     """Its true beginning, if that was before the cluster noticed the fault at `begin_ms`."""
     stalled: bool = False
     """Whether it has only waited, without a failure (`crm.health.stalls`)."""
+    unconfirmed: bool = False
+    """Whether its node may have gone on serving, because nobody has fenced it."""
 
     @property
     def onset(self) -> Onset:
@@ -60,6 +73,7 @@ class Downtimes:
         self._faults: dict[str, deque[int]] = {}
         self._stalled_ms: dict[str, int] = {}
         """When the last stall of each primitive has ended."""
+        self._interruptions: dict[str, list[Interruption]] = {}
         self._changed_ms = 0
 
     def on_change(self, now_ms: int) -> None:
@@ -75,7 +89,9 @@ class Downtimes:
             self._up.pop(part, None)
             self._faults.pop(part, None)
             self._stalled_ms.pop(part, None)
+            self._interruptions.pop(part, None)
             return
+        self._note_interruption(part, sighting, now_ms)
         if sighting.stalled or self._stalled_ms.get(part) == FOREVER_MS:
             self._stalled_ms[part] = FOREVER_MS if sighting.stalled else now_ms
         gap, was_up = next(iter(self.of([part], now_ms)), None), part in self._up
@@ -88,6 +104,29 @@ class Downtimes:
             return
         self._up.pop(part, None)
         self._note_down(part, gap, sighting, now_ms, was_up=was_up)
+
+    def _note_interruption(self, part: str, sighting: Sighting, now_ms: int) -> None:
+        known, state = self._interruptions.get(part, []), sighting.evidence.state
+        is_down = bool(known) and known[-1].end_ms == FOREVER_MS
+        if state is State.UP and is_down:
+            known[-1] = known[-1]._replace(end_ms=now_ms)
+        elif state is State.DOWN and not is_down:
+            begin_ms = sighting.loss.since_ms if sighting.loss else now_ms
+            new = Interruption(Onset(begin_ms, begin_ms).earliest(sighting.onset), FOREVER_MS)
+            self._interruptions[part] = [*known, new][-MAX_INTERRUPTIONS:]
+
+    def interruptions(self, parts: Iterable[str], since_ms: int) -> list[Interruption]:
+        """Return the separate outages of a service since a time. None are returned if some are forgotten."""
+        own = [self._interruptions.get(part, []) for part in parts]
+        if any(len(each) == MAX_INTERRUPTIONS and each[0].onset.worked_ms > since_ms for each in own):
+            return []
+        found: list[Interruption] = []
+        for each in sorted(one for known in own for one in known if since_ms < one.end_ms < FOREVER_MS):
+            if found and each.onset.down_ms - found[-1].end_ms < LEAST_UP_MS:
+                found[-1] = Interruption(each.onset.earliest(found[-1].onset), max(each.end_ms, found[-1].end_ms))
+            else:
+                found.append(each)
+        return found
 
     def _note_down(self, part: str, gap: Downtime | None, sighting: Sighting, now_ms: int, *, was_up: bool) -> None:
         evidence, why, loss = sighting.evidence, sighting.why, sighting.loss
@@ -103,11 +142,13 @@ class Downtimes:
             earlier = sighting.onset.earliest(gap.earlier)
             gap = replace(gap, earlier=earlier, fault=fault if sighting.unfit else gap.fault)
         if fault or not gap.end_ms:
+            is_accident = bool(fault) and not sighting.unconfirmed
             certain, stalled = (
                 gap.certain or evidence.state is State.DOWN,
                 gap.stalled and (sighting.stalled or not fault),
             )
-            self._gaps[part] = replace(gap, end_ms=0, certain=certain, stalled=stalled)
+            unconfirmed = (sighting.unconfirmed and not gap.certain) or (gap.unconfirmed and not is_accident)
+            self._gaps[part] = replace(gap, end_ms=0, certain=certain, stalled=stalled, unconfirmed=unconfirmed)
 
     def of(self, parts: Iterable[str], now_ms: int) -> list[Downtime]:
         """Return the gaps of these primitives, oldest first."""

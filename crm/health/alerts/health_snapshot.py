@@ -6,6 +6,7 @@ import json
 from dataclasses import asdict, dataclass
 from typing import NamedTuple
 
+from crm.health.checks.silences import Silence
 from crm.health.finding import Identity
 
 
@@ -87,6 +88,8 @@ class HealthSnapshot:
     """Whether a node gives up its services for a standby or a shutdown."""
     has_older: bool = False
     """Whether a member has Vigil 0.4 or earlier."""
+    silences: tuple[tuple[str, Silence], ...] = ()
+    """The last silence that each member has met, with the subject of its check."""
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self)).encode()
@@ -97,4 +100,5 @@ class HealthSnapshot:
         services = tuple(Service(**each) for each in found["services"])
         problems = tuple(Problem(**each) for each in found["problems"])
         fates = tuple(Fate(Identity(*identity), why) for identity, why in found["fates"])
-        return cls(**found | {"services": services, "problems": problems, "fates": fates})
+        silences = tuple((subject, Silence(*each)) for subject, each in found["silences"])
+        return cls(**found | {"services": services, "problems": problems, "fates": fates, "silences": silences})

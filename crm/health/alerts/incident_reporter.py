@@ -23,7 +23,8 @@ from crm.health.alerts.health_snapshot import Fate, HealthSnapshot, Problem
 from crm.health.alerts.incidents import Incident, Incidents
 from crm.health.alerts.outages import Outages
 from crm.health.alerts.planned_work import BOOT_MS, LASTING_MS, PLANNED_MS, PlannedWork
-from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span
+from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span, span_between
+from crm.health.checks.silences import Silence
 from crm.health.codes import Code
 from crm.health.finding import Identity
 from crm.health.remedy import Remedy, Step
@@ -140,7 +141,8 @@ class IncidentReporter:
         together = {each.identity.coarse for each in due}
         for each in news:
             if each in due or (each.identity.coarse in together and not each.expected):
-                yield self._new(each, since[each])
+                lasting = (one for one in _silences(picture, each.identity) if one.lasts)
+                yield self._new(each, min([since[each], *(one.worked_ms for one in lasting)]))
 
     def _keep_waiting(self, news: Sequence[Problem], known: Collection[Identity]) -> None:
         """Keep the time of the findings that are out of sight. `known`: those that are present or repaired.
@@ -196,12 +198,29 @@ class IncidentReporter:
         still_true = {each.opening for key, each in current.items() if key not in over}
         for key, fate in over.items():
             incident = current[key]
-            text = _closing(incident, fate, span(ends[fate] - incident.begin_ms), partly=incident.opening in still_true)
+            took = _length(incident, ends[fate], _silences(picture, key))
+            text = _closing(incident, fate, took, partly=incident.opening in still_true)
             yield replace(incident.ended(ends[fate], text), unrepaired=bool(fate.unrepaired))
 
     def _is_over(self, key: Identity, end_ms: int) -> bool:
         is_fresh = key.row.evidence not in _PROVEN and end_ms < self.work.regrouped_ms + LASTING_MS
         return self.timers.has_held(end_ms, LASTING_MS if is_fresh else STEADY_MS)
+
+
+def _silences(picture: HealthSnapshot, key: Identity) -> list[Silence]:
+    """Return the silences that date a finding. It comes only after several attempts, and a picture may come later."""
+    return [
+        each for subject, each in picture.silences if (key.code, key.subject) == (Code.SERVICE_UNREACHABLE, subject)
+    ]
+
+
+def _length(incident: Incident, end_ms: int, silences: Sequence[Silence]) -> str:
+    """Return how long a problem has lasted. A silence lies between the answers, and covers the failed attempts."""
+    own = [each for each in silences if each.worked_ms <= incident.begin_ms <= each.last_ms]
+    if not own:
+        return span(end_ms - incident.begin_ms)
+    silence = max(own, key=lambda each: each.last_ms)
+    return span_between(silence.last_ms - silence.first_ms, min(end_ms, silence.back_ms or end_ms) - silence.worked_ms)
 
 
 def _closing(incident: Incident, fate: Fate, took: str, *, partly: bool) -> str:

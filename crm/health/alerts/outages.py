@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from crm.health.alerts.downtimes import SHORT_STALL_MS, Downtime, Downtimes
+from crm.health.alerts.downtimes import SHORT_STALL_MS, Downtime, Downtimes, Interruption
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.incidents import Incident, Incidents
 from crm.health.alerts.planned_work import LASTING_MS, PLANNED_MS, PlannedWork
@@ -31,6 +31,7 @@ NOTICED_MS: Final = 15_000
 """Time after the return of a need in which a service's failure still belongs to that outage."""
 RESUMED_MS: Final = 60_000
 """Time after the return of a need in which a service has to work again, if necessary by a restart."""
+MAX_NAMED: Final = 4
 TOGETHER_MS: Final = 90_000
 """Time for which the end of an outage waits for the other services that went down in the same moment."""
 
@@ -61,7 +62,35 @@ def _length(gaps: Sequence[Downtime], begin_ms: int, end_ms: int) -> str:
     onset = _onset(gaps, begin_ms)
     # A DC that has joined during the outage has not seen its beginning.
     has_seen = any(each.onset.worked_ms < begin_ms + STEADY_MS for each in gaps if not each.found_down)
+    if _is_unconfirmed(gaps):
+        return f"at most {span(end_ms - onset.worked_ms)}"
     return span_between(end_ms - (onset.down_ms if has_seen else begin_ms), end_ms - onset.worked_ms)
+
+
+def _is_unconfirmed(gaps: Sequence[Downtime]) -> bool:
+    """Return whether the only sign of an outage is the loss of a node that nobody has fenced."""
+    accidents = [each for each in gaps if each.fault]
+    return bool(accidents) and all(each.unconfirmed for each in accidents)
+
+
+def _one_by_one(found: Sequence[Interruption]) -> str:
+    """Return a sentence about an incident in which the service has worked in between."""
+    if len(found) < 2:
+        return ""
+    lengths = [(each.end_ms - each.onset.down_ms, each.end_ms - each.onset.worked_ms) for each in found]
+    if len(found) > MAX_NAMED:
+        words = f"{span_between(*map(sum, zip(*lengths, strict=True)))} in all"
+    else:
+        *first, last = (span_between(*each) for each in lengths)
+        words = f"{', '.join(first)} and {last}"
+    return f" In that time it had {len(found)} outages, of {words}."
+
+
+def _opening(service: Service, gaps: Sequence[Downtime], reason: str) -> str:
+    because = f", because {reason.rstrip('.')}" if reason else ""
+    if _is_unconfirmed(gaps) and service.state != "down":
+        return f"{service.id} may be down{because}. Without fencing, it may also still run there."
+    return f"{service.id} is down{because}."
 
 
 class Outages:
@@ -137,8 +166,7 @@ class Outages:
         if fault is not None and not (reason and idle):
             is_new = fault.crashed and service.failed_s * 1000 > fault.begin_ms - LASTING_MS
             reason = service.failure if is_new else fault.fault
-        text = f"{service.id} is down, because {reason.rstrip('.')}." if reason else f"{service.id} is down."
-        remedy = service.remedy
+        text, remedy = _opening(service, gaps, reason), service.remedy
         if self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms):
             remedy = (
                 f"It keeps failing, so the next message comes when it has run for {span(STEADY_AGAIN_MS)}.\n{remedy}"
@@ -211,7 +239,8 @@ class Outages:
             if self._timers.has_held(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
                 took = _length(gaps, incident.begin_ms, end_ms)
                 loss = f" {service.loss}" if service.loss_s * 1000 > incident.begin_ms - STEADY_MS else ""
-                yield incident.ended(end_ms, f"{service.id} runs again after {took}, on {service.nodes}.{loss}")
+                more = _one_by_one(self._gaps.interruptions(service.parts.split(), incident.begin_ms)) + loss
+                yield incident.ended(end_ms, f"{service.id} runs again after {took}, on {service.nodes}.{more}")
 
     def _is_back(self, service: Service, idle: bool) -> bool:
         """Return whether a service was seen running. When its failure expires during the recovery, it only seems to."""

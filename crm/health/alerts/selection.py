@@ -11,6 +11,7 @@ from lxml import etree
 from crm.config import releases
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.resolution import Observer
+from crm.health.checks.silences import Silence
 from crm.health.codes import Code
 from crm.health.finding import Finding, Identity
 from crm.health.remedy import Remedy, Step
@@ -69,7 +70,14 @@ def picture_of(
         some_away=bool(away),
         some_leave=any(node.online and node.running and (node.standby or node.shutdown) for node in state.nodes),
         has_older=any(releases.is_older(each, _WITH_IDENTITIES) for each in about.get("releases", {}).values()),
+        silences=tuple(_silences(about)),
     )
+
+
+def _silences(about: Mapping[str, Any]) -> Iterator[tuple[str, Silence]]:
+    for row in (row for each in (about.get("conditions") or {}).values() for row in each):
+        if silence := Silence.of(row.get("silence", {})):
+            yield row["subject"], silence
 
 
 def _awaited(about: Mapping[str, Any]) -> set[tuple[str, str]]:

@@ -65,6 +65,9 @@ class AvailabilityObserver:
         self._causes: dict[str, str] = {}
         """By instance: the cause of the stop, demotion or failure that this member has just recorded."""
         self._silent_ms: dict[str, int] = {}
+        self._deaf_ms: dict[str, int] = {}
+        """When each member was found not to hear this one."""
+        self._silences: dict[str, tuple[str, Onset]] = {}
         self._losses: dict[str, Loss] = {}
         self._document: _Element | None = None
         self._names: dict[str, str] = {}
@@ -89,6 +92,13 @@ class AvailabilityObserver:
         others = members.present - {members.me}
         return members.complete and all(self._is_leaving(each) or membership.is_off(document, each) for each in others)
 
+    def on_silence(self, service: str, node: str, onset: Onset | None) -> None:
+        """Note since when a service on a node has not answered the other members. None: it answers."""
+        if onset is None:
+            self._silences.pop(service, None)
+        else:
+            self._silences[service] = node, onset
+
     def on_record(self, record: Mapping[str, Any]) -> None:
         self._reasons.on_record(record)
         at_ms = int(record["time_ms"])
@@ -101,16 +111,23 @@ class AvailabilityObserver:
                 self._causes[record["resource"]] = record["cause"]
             case "peer_late":
                 self._silent_ms[record["peer"]] = at_ms - record["silent_ms"]
+            case "peer_deaf":
+                self._deaf_ms[record["peer"]] = at_ms
             case "peer_lost":
-                name = record["peer"]
-                silent_ms = self._silent_ms.pop(name, at_ms)
-                recent = 0 <= at_ms - silent_ms <= SILENT_DEADTIMES * self._deadtime_ms
-                self._losses.setdefault(name, Loss(name, silent_ms if recent else at_ms, record["cause"]))
+                self._losses.setdefault(record["peer"], self._loss(record["peer"], at_ms, record["cause"]))
             case "view" if record["joined"] and not self._sight.members.quorate:
                 self._losses.clear()  # The others may have heard these nodes all the time.
             case "cib_changed":
                 self._reconfigured = True
                 self._reread |= "status" in record["sections"]
+
+    def _loss(self, name: str, at_ms: int, cause: str) -> Loss:
+        """Return the loss of a member. One that was deaf has sent heartbeats for a deadtime without any input."""
+        earliest_ms = at_ms - SILENT_DEADTIMES * self._deadtime_ms
+        silent_ms, deaf_ms = self._silent_ms.pop(name, at_ms), self._deaf_ms.pop(name, 0)
+        since_ms = silent_ms if earliest_ms <= silent_ms <= at_ms else at_ms
+        doubt_ms = since_ms - (deaf_ms - self._deadtime_ms) if earliest_ms <= deaf_ms <= at_ms else 0
+        return Loss(name, since_ms, cause, max(0, doubt_ms))
 
     def on_status(self, updates: Iterable[status.Update]) -> None:
         for update in updates:
@@ -235,12 +252,25 @@ class AvailabilityObserver:
 
     def _explain(self, node: str, instance: str, history: _Element | None) -> Ending:
         """Return why an instance has ended, and since when it had not worked."""
-        why, onset = self._reason(node, history), None
+        ending = self._explain_by_node(node, instance, history)
+        silent_on, silence = self._silences.pop(service_of(instance), ("", None))
+        loss = self._losses.get(node)
+        worked_ms = ending.onset.worked_ms if ending.onset else loss.since_ms if loss else self._read_ms
+        # A heartbeat or a monitor after an unanswered request proves nothing. An earlier one dates the outage better.
+        if silence is not None and silent_on == node and silence.down_ms < worked_ms:
+            return ending._replace(onset=silence)
+        return ending
+
+    def _explain_by_node(self, node: str, instance: str, history: _Element | None) -> Ending:
+        """Return what the node's own results, probes and heartbeats say about the end of an instance."""
+        why, onset, loss = self._reason(node, history), None, self._losses.get(node)
         if history is not None and role_of(history) is Role.FAILED:
             lapse = lapses.read(_last_failure(history).xml)
             onset = Onset(self._read_ms - lapse.down_ms - lapse.doubt_ms, self._read_ms - lapse.down_ms)
         elif history is None and node in self._sight.remotes:
             onset = self._sight.onset(node)
+        elif history is None and loss is not None and loss.doubt_ms and self._sight.members.fencing:
+            onset = Onset(loss.since_ms - loss.doubt_ms, loss.since_ms)
         fault = self._faults.has_any(node) and self._faults.first(node, self._top(instance), self._read_ms)
         if not fault:
             return Ending(why, onset)

@@ -24,6 +24,8 @@ class Loss(NamedTuple):
     node: str
     since_ms: int
     cause: str = ""
+    doubt_ms: int = 0
+    """For so long before its last heartbeat it has received nothing from this member, and perhaps from nobody."""
 
 
 class Onset(NamedTuple):
@@ -51,6 +53,8 @@ class Sighting(NamedTuple):
     """Whether a fault of its node's disk or network has ended it."""
     stalled: bool = False
     """Whether it passes its monitors, but serves nobody (`crm.health.stalls`)."""
+    unconfirmed: bool = False
+    """Whether it only counts as down because its node is lost. Without fencing, it may still run there."""
 
 
 Listener = Callable[[str, Sighting], None]

@@ -179,7 +179,7 @@ class ServiceState:
         certain = Evidence.SEEN_DOWN if members.complete else Evidence.INFERRED_DOWN
         evidence = certain if members.quorate else Evidence.LEFT_DOWN
         why, onset, unfit = self._endings.get(service, _NOT_RUNNING)
-        return Sighting(evidence, why, loss, onset, unfit)
+        return Sighting(evidence, why, loss, onset, unfit, unconfirmed=loss is not None and onset is None)
 
     def _of_running(self, service: str, nodes: set[str]) -> Sighting:
         members = self.members

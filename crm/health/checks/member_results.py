@@ -17,7 +17,7 @@ Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
 _OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents", "chosen", "generated")
 _OF_WRITES: Final = ("follows", "dispensable", "observed_s")
-_OF_FIREWALLS: Final = ("forwarded", "own", "open_on")
+_OF_FIREWALLS: Final = ("forwarded", "own", "open_on", "silence")
 
 
 def rows_of(rounds: CheckSchedule, now_ms: int) -> list[Row]:

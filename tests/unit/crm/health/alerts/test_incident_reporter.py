@@ -87,7 +87,7 @@ def test_a_service_that_keeps_crashing_does_not_flood_the_chat() -> None:
         told += dc.tells(GOOD, 60)
     assert len(told) == 5 and "is down" in told[-1]
     assert "when it has run for 90 s" in dc.incidents.current()[Identity("service-down", "shop")].remedy
-    assert dc.tells(GOOD, 60) == ["shop runs again after 27 min, on n1."]
+    assert dc.tells(GOOD, 60) == ["shop runs again after 27 min, on n1. In that time it had 28 outages, of 28 s in all."]
 
 
 def test_planned_work_is_told_only_if_it_seems_forgotten() -> None:

@@ -8,12 +8,13 @@ import pytest
 from test_availability_observer import NOON, Member
 
 from agents.types import Lapse
+from crm.cib import nvpairs
 from crm.cib.records import lapses, node_faults
 from crm.cib.records.node_faults import Fault, Kind, Phase
 from crm.core.controller import status
 from crm.core.controller.transitions.graph import ResourceDefinition
 from crm.health.alerts.downtimes import Downtimes
-from crm.health.alerts.health_snapshot import HealthSnapshot, Service
+from crm.health.alerts.health_snapshot import Fate, HealthSnapshot, Problem, Service
 from crm.health.alerts.incident_reporter import IncidentReporter
 from crm.health.alerts.incidents import Incidents
 from crm.health.alerts.timers import span_between
@@ -21,8 +22,9 @@ from crm.health.availability import record, report
 from crm.health.availability.from_events import Span, State
 from crm.health.availability.observer import AvailabilityObserver
 from crm.health.availability.record import Evidence, Piece
-from crm.health.availability.recorder import PieceRecorder
+from crm.health.availability.recorder import Onset, PieceRecorder
 from crm.health.availability.service_spans import joined
+from crm.health.checks.silences import SilenceWatch
 
 HANGS = Fault(Kind.DISK, "/srv", Phase.HANGS, "the disk of /srv does not answer", ("g",), ("g",), ("n1",))
 NO_CARRIER = Fault(Kind.NETWORK, "eth0", Phase.FAILS, "eth0 has no carrier", ("g",), ("g",))
@@ -175,3 +177,81 @@ def test_a_whole_service_is_certainly_down_as_soon_as_one_part_is() -> None:
 )
 def test_a_range_has_units_that_people_use(seconds: tuple[int, int], words: str) -> None:
     assert span_between(seconds[0] * 1000, seconds[1] * 1000) == words
+
+
+def test_a_deaf_node_is_down_since_it_has_last_heard_this_one() -> None:
+    site = Site()
+    site.group -= {"n2"}
+    site.event("peer_deaf", peer="n2").event("peer_lost", peer="n2").step().fence("n2").do("n1", "start")
+    assert site.told() == ["shop is down, because n2 was lost.", "shop runs again after 2 to 4 s, on n1."]
+    assert site.lengths() == ["2s to 4s"]
+
+
+def test_a_deafness_that_is_long_over_does_not_date_a_loss() -> None:
+    site = Site()
+    site.event("peer_deaf", peer="n2")
+    site.wait(30).lose("n2").fence("n2").do("n1", "start")
+    assert site.lengths() == ["3s"]
+
+
+@pytest.mark.parametrize(
+    ("node", "silent_s", "is_answered", "told"),
+    [("n2", 40, False, "42 to 52 s"), ("n2", 40, True, "3 s"), ("n1", 40, False, "3 s"), ("n2", 0, False, "3 s")],
+    ids=["silent", "answered since", "on another node", "only after the last heartbeat"],
+)
+def test_heartbeats_prove_nothing_while_no_client_gets_an_answer(
+    node: str, silent_s: int, is_answered: bool, told: str
+) -> None:
+    site = Site()
+    down_ms = site.now_ms - silent_s * 1000
+    site.lookout.on_silence("web", node, Onset(down_ms - 10_000, down_ms))
+    if is_answered:
+        site.lookout.on_silence("web", node, None)
+    site.lose("n2").fence("n2").do("n1", "start")
+    assert site.told()[1:] == [f"shop runs again after {told}, on n1."]
+
+
+def test_an_unreachable_service_counts_from_its_last_answer_and_not_from_the_finding() -> None:
+    site, watch = Site(), SilenceWatch()
+    problem = Problem("service-unreachable", "web", "warning", "It gives no answer.")
+
+    def show(seconds: int, picture: HealthSnapshot) -> None:
+        assert watch.last is not None
+        picture = HealthSnapshot.decode(replace(picture, silences=(("web", watch.last),)).encode())
+        for _ in range(seconds):
+            site.step()
+            site.reporter.on_picture(picture, ["chat/1"], lambda _: False, site.now_ms)
+
+    watch.on_answer("n2", site.now_ms)
+    watch.on_silence("n2", site.wait(20).now_ms)
+    watch.on_silence("n2", site.wait(30).now_ms)
+    show(40, HealthSnapshot(problems=(problem,)))
+    watch.on_silence("n2", site.now_ms)
+    watch.on_answer("n2", site.wait(10).now_ms)
+    site.wait(25)
+    show(10, HealthSnapshot(fates=(Fate(problem.identity),)))
+    assert site.told()[1:] == ["Resolved after 70 to 100 s: It gives no answer."]
+
+
+def test_without_fencing_the_loss_of_a_node_is_no_certain_outage() -> None:
+    site = Site()
+    site.put("crm_config", nvpairs.OPTIONS, "stonith-enabled", "false").lose("n2").do("n1", "start")
+    assert site.told() == [
+        "shop may be down, because n2 was lost. Without fencing, it may also still run there.",
+        "shop runs again after at most 2 s, on n1.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("crashes", "told"),
+    [
+        (2, "8 s, on n1. In that time it had 2 outages, of 2 s and 2 s."),
+        (5, "26 s, on n1. In that time it had 5 outages, of 10 s in all."),
+    ],
+)
+def test_outages_that_share_an_incident_are_told_one_by_one(crashes: int, told: str) -> None:
+    site = Site()
+    for _ in range(crashes):
+        site.fails("n2", "web", Lapse(0, 0)).do("n2", "stop").do("n2", "start")
+        site.wait(3)
+    assert site.told(100)[1:] == [f"shop runs again after {told}"]
