@@ -62,6 +62,17 @@ class Check(NamedTuple):
     neighbours: bool | None = None
 
 
+class Clock:
+    """The time of a probe. Tests replace it."""
+
+    def now_s(self) -> float:
+        return time.monotonic()
+
+    def wait(self, sockets: select.poll, limit_s: float) -> None:
+        """Return when one of the sockets has a packet, or after the limit."""
+        sockets.poll(limit_s * 1000)
+
+
 def interface_for(tables: Tables, address: str, named: str) -> str:
     """Return the interface that has or would get an address; "" if there is none. `named`: the configured one."""
     if not named:
@@ -73,8 +84,9 @@ def interface_for(tables: Tables, address: str, named: str) -> str:
 
 
 class InterfaceProbe:
-    def __init__(self, interface: str) -> None:
+    def __init__(self, interface: str, clock: Clock | None = None) -> None:
         self._interface = interface
+        self._clock = clock or Clock()
         self._gateways: list[Witness] = []
         self._members: list[Witness] = []
         self._neighbours: list[Witness] = []
@@ -140,29 +152,31 @@ class InterfaceProbe:
                 sockets.register(asker, select.POLLIN)
             turns = witnesses.take_turns(asked, self._last_answer)
             for number, witness in enumerate(turns, 1):
-                time.sleep(max(0.0, self._next_question_s - time.monotonic()))
+                self._clock.wait(select.poll(), max(0.0, self._next_question_s - self._clock.now_s()))
                 askers[witness.version].ask(witness.address)
-                self._next_question_s = time.monotonic() + SPACING_S
-                wait_s = SPACING_S if number < len(turns) else LAST_WAIT_S
-                if found := _collect(sockets, askers.values(), wanted, time.monotonic() + wait_s):
+                asked_s = self._clock.now_s()
+                self._next_question_s = asked_s + SPACING_S
+                until_s = asked_s + (SPACING_S if number < len(turns) else LAST_WAIT_S)
+                if found := self._collect(sockets, askers.values(), wanted, until_s):
                     self._last_answer = min(found)
                     return True
         return False
+
+    def _collect(
+        self, sockets: select.poll, askers: Collection[arp.Asker], wanted: set[str], until_s: float
+    ) -> set[str]:
+        """Wait for an answer. The sockets also get the other machines' questions."""
+        while True:
+            left_s = max(0.0, until_s - self._clock.now_s())
+            self._clock.wait(sockets, left_s)
+            found = wanted.intersection(who for asker in askers for who in asker.answers())
+            if found or not left_s:
+                return found
 
 
 def is_running(interface: str) -> bool:
     """Return whether an interface is up and has a carrier."""
     return bool(_asked(interface, _SIOCGIFFLAGS) & _IFF_RUNNING)
-
-
-def _collect(sockets: select.poll, askers: Collection[arp.Asker], wanted: set[str], until_s: float) -> set[str]:
-    """Wait for an answer. The sockets also get the other machines' questions."""
-    while True:
-        left_s = max(0.0, until_s - time.monotonic())
-        sockets.poll(left_s * 1000)
-        found = wanted.intersection(who for asker in askers for who in asker.answers())
-        if found or not left_s:
-            return found
 
 
 def _has_neighbours(interface: str) -> bool:
