@@ -190,7 +190,7 @@ class NodeHealth:
         settings = self._node.settings
         word = self._node.controller.attributes.wish(str(settings.node_id), settings.node_name, ATTRIBUTE, value)
         causes = [each.cause for each in node_faults.read({ATTRIBUTE: value or ""}) if each.is_active]
-        reason = f"on {settings.node_name}, {' and '.join(causes) or 'all probes pass'}"
+        reason = f"on {settings.node_name}, {' and '.join(dict.fromkeys(causes)) or 'all probes pass'}"
         with suppress(ApiError):  # The next pulse tries again.
             await self._node.controlling.promise(Changes(reason=reason, words=(word,)))
 

@@ -10,8 +10,8 @@ forgotten after a while.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from typing import Any, Final, NamedTuple
 
@@ -21,6 +21,7 @@ Network = IPv4Network | IPv6Network
 
 MAX_WATCHED: Final = 16
 """An interface with more routes than this gets them from a routing daemon. Only its default routes are watched."""
+MAX_NAMED: Final = 3
 TOGETHER_MS: Final = 10_000
 """A route that vanishes within this time after a reset of its interface has vanished with it."""
 FORGET_MS: Final = 600_000
@@ -44,6 +45,7 @@ class _Loss:
     suspected_ms: int
     """The time of the loss, or the last time at which another member had the route."""
     with_interface: bool
+    at_ms: int
 
 
 class _Interface:
@@ -56,13 +58,24 @@ class _Interface:
     def update(self, routing: Routing, proven: Collection[str], now_ms: int) -> None:
         if routing.resets != self.routing.resets or not routing.is_up:
             self._reset_until_ms = now_ms + TOGETHER_MS
-        losses = self.lost | dict.fromkeys(self.present - routing.own, _Loss(now_ms, now_ms < self._reset_until_ms))
+        new = _Loss(now_ms, now_ms < self._reset_until_ms, now_ms)
+        losses = self.lost | dict.fromkeys(self.present - routing.own, new)
         self.routing, self.present, self.lost = routing, _watched(routing.own), {}
         for network, loss in losses.items():
             since_ms = now_ms if str(network) in proven else loss.suspected_ms
             others = routing.elsewhere & {network} if loss.with_interface else routing.elsewhere
             if now_ms < since_ms + FORGET_MS and not _is_covered(network, (*routing.own, *others)):
-                self.lost[network] = _Loss(since_ms, loss.with_interface)
+                self.lost[network] = replace(loss, suspected_ms=since_ms)
+
+    def lost_with(self, network: Network) -> list[Network]:
+        """Return the routes that have vanished together with one, the widest first.
+
+        Nobody knows which of them the clients use, and the probe of any may be the first to move a service.
+        """
+        together = (each for each, loss in self.lost.items() if loss.at_ms == self.lost[network].at_ms)
+        return sorted(
+            (each for each in together if each.version == network.version), key=lambda n: (n.prefixlen, str(n))
+        )
 
 
 class RouteMemory:
@@ -84,11 +97,18 @@ class RouteMemory:
         """Return the outcome of the probe of one route. An interface that is down has a fault of its own."""
         for name, interface in self._interfaces.items():
             if lost := next((each for each in interface.lost if str(each) == network), None):
-                route = f"route to {network}" if lost.prefixlen else f"default route of IPv{lost.version}"
-                cause = f"{name} has lost its {route}"
+                cause = f"{name} has lost {_in_words(interface.lost_with(lost))}"
                 return Outcome(Result.UNSURE, cause) if interface.routing.is_up else Outcome(Result.UNKNOWN)
         present = (str(each) for interface in self._interfaces.values() for each in interface.present)
         return Outcome(Result.PASSED if network in present else Result.UNKNOWN)
+
+
+def _in_words(networks: Sequence[Network]) -> str:
+    found = [f"its default route of IPv{each.version}" for each in networks if not each.prefixlen]
+    if others := [str(each) for each in networks if each.prefixlen]:
+        more = f" and {len(others) - MAX_NAMED} more" if len(others) > MAX_NAMED else ""
+        found.append(f"its route{'s' * (len(others) > 1)} to {', '.join(others[:MAX_NAMED])}{more}")
+    return " and ".join(found)
 
 
 def _watched(networks: frozenset[Network]) -> frozenset[Network]:

@@ -64,3 +64,16 @@ def test_a_loss_is_forgotten_unless_another_member_has_the_route(proven):
 def test_of_the_many_routes_of_a_router_only_the_default_route_is_watched():
     many = " ".join(f"10.{number}.0.0/16" for number in range(MAX_WATCHED))
     assert after(routing(f"{DEFAULT} {many}"), routing()).list_networks("eth0") == [ip_network(DEFAULT)]
+
+
+def test_each_probe_names_all_routes_that_were_lost_together_and_no_earlier_one():
+    earlier = "172.16.0.0/12"
+    memory = after(
+        routing(f"{earlier} {DEFAULT} {OFFICE} {SITE}", resets=0),
+        routing(f"{DEFAULT} {OFFICE} {SITE}"),
+        routing(resets=2),
+    )
+    causes = {memory.judge(each).cause for each in (DEFAULT, OFFICE, SITE)}
+    assert causes == {f"eth0 has lost its default route of IPv4 and its routes to {SITE}, {OFFICE}"}
+    memory = after(routing(f"{earlier} {SITE}"), routing(SITE), routing())
+    assert memory.judge(SITE).cause == f"eth0 has lost its route to {SITE}"
