@@ -43,9 +43,10 @@ def judge(point: str, disk: os.statvfs_result, *, warned: bool = False, refuses:
     """
     free, size, slack = disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, RELIEF if warned else 1
     if refuses or disk.f_flag & os.ST_RDONLY:
-        return HostProblem(
-            Unmet.DISK_FULL, f"the disk of {point} is read-only", "the kernel says why", "dmesg", point, item=FAILED
-        )
+        remedy = "the kernel says why", "dmesg"
+        if is_read_only_on_purpose(point, disk):
+            remedy = "make it writable again", command_line(("mount", "-o", "remount,rw", point))
+        return HostProblem(Unmet.DISK_FULL, f"the disk of {point} is read-only", *remedy, point, item=FAILED)
     if free < slack * min(LOW_BYTES, LOW_SHARE * size):
         full, rest, option = is_full(free, size), f"{free >> 20} MB of {size >> 20} MB are free", "-h"
     # CephFS makes inodes on demand. It reports -1 free ones, and 0 through FUSE.

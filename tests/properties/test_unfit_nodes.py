@@ -2,12 +2,13 @@
 
 import random
 from copy import deepcopy
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 import pytest
 from aborted_plans import AbortingCluster
 from shipped_sites import built
 
+from agents.checks.problem import HostProblem, Unmet
 from crm.admin.commands.command import ANYBODY
 from crm.admin.commands.resources import RenewDefaults
 from crm.admin.editing.configuration import Configuration, Mode
@@ -24,10 +25,12 @@ from crm.forecast.rehearsal.run import rehearse
 from crm.forecast.why.answer import answer
 from crm.health.node_health import requirements
 from crm.health.row import Health, Level
+from crm.health.status.headline import shown_notices
 from crm.health.status.read import read
 from crm.policy import inject
 from crm.policy.model import FenceNode
 from crm.policy.schedule import schedule
+from crm.shell.cluster.health import lines
 
 SERVING = {
     "protect": "shop",
@@ -373,6 +376,31 @@ def test_a_service_without_the_option_stays_and_gets_the_finding():
     (found,) = site.findings("node-unfit")
     assert (found.node, found.condition, found.item, found.health) == (site.home, "network", "eth0", Health.DOWN)
     assert f"{OPTION} is off" in found.cause
+
+
+@pytest.mark.parametrize(("remounted", "command"), [(True, "mount -o remount,rw '/srv/a b'"), (False, "dmesg")])
+def test_only_a_fault_of_the_disk_sends_a_person_to_the_kernel(remounted, command):
+    site = Site("protect")
+    fault = replace(site.fault(site.spare, **FAULTS["disk"]), item="/srv/a b", remounted=remounted)
+    site.set(site.spare, {ATTRIBUTE: node_faults.text_of([fault])})
+    assert site.findings("node-unfit")[0].remedy.endswith(command)
+
+
+def test_a_person_reads_one_finding_for_a_dead_disk_and_scripts_get_all():
+    site = Site("protect")
+    fault = replace(site.fault(site.spare, **FAULTS["disk"]), item="/srv")
+    site.set(site.spare, {ATTRIBUTE: node_faults.text_of([fault])})
+    lost = [
+        asdict(HostProblem(Unmet.DISK_FULL, f"the disk of {path} is lost", "", "dmesg", path, item="failed"))
+        for path in ("/srv/logs", "/srv/queue")
+    ]
+    row = {"kind": "room", "subject": "", "checked": True, "age_s": 0, "limit_s": 60, "obstacles": lost}
+    row["answered"] = ()
+    status = read(site.cib, {"conditions": {site.spare: [row]}}, site.now)
+    (disk,) = (each for each in status.verdict.findings if each.code == "node-unfit")
+    assert [each.explained_by for each in status.verdict.findings if each.code == "disk-full"] == [disk.id] * 2
+    for said in ("\n".join(lines(status.verdict, local=False)), str(shown_notices(status))):
+        assert "It also causes disk-full" in said and "is lost" not in said
 
 
 def test_why_names_the_fault_after_the_service_has_left():

@@ -57,6 +57,8 @@ class Fault:
     """Another member has been fit during this fault, even if none is now. So the nodes do not have it in common."""
     isolated: bool = False
     """The neighbours and the other members are silent, too. So not even local clients may be served."""
+    remounted: bool = False
+    """A person has mounted it read-only. Its disk has no fault."""
 
     @property
     def is_active(self) -> bool:
@@ -88,5 +90,5 @@ def _fault(value: Mapping[str, Any]) -> Fault:
     users, holders, fit = (tuple(map(str, value[name])) for name in ("users", "holders", "fit"))
     kind, phase = Kind(value["kind"]), Phase(value["phase"])
     inferred, own = bool(value.get("inferred")), bool(value.get("own", fit))  # 0.5.0 does not write `own`.
-    isolated = bool(value.get("isolated"))
-    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, inferred, own, isolated)
+    signs = inferred, own, bool(value.get("isolated")), bool(value.get("remounted"))
+    return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, *signs)

@@ -185,8 +185,8 @@ class NodeTests:
     def _judge_read_only(self, point: str) -> Outcome:
         with suppress(OSError):
             if point not in self._below_volumes and is_read_only_on_purpose(point, os.statvfs(point)):
-                cause = f"{point} is mounted read-only"
-                return Outcome(Result.FAILED, cause) if point in self._written else Outcome(Result.PASSED)
+                failure = Outcome(Result.FAILED, f"{point} is mounted read-only", remounted=True)
+                return failure if point in self._written else Outcome(Result.PASSED)
         return Outcome(Result.FAILED, f"the disk of {point} has become read-only")
 
 

@@ -67,6 +67,7 @@ class Outcome(NamedTuple):
     result: Result
     cause: str = ""
     neighbours: bool | None = None
+    remounted: bool = False
 
     @property
     def reached(self) -> tuple[Grade, ...]:
@@ -329,7 +330,8 @@ def _failure(target: Target, probe: _Probe, now_ms: int) -> Fault | None:
     # A gateway that goes off does not repair this member's cable. Only an answer of a neighbour shows that.
     is_own = bool(fit) or (probe.record.is_own and not probe.outcome.neighbours)
     is_isolated = is_inferred and Grade.NEIGHBOURS in lasting
-    return Fault(kind, item, Phase.FAILS, told.cause, users.all, users.holders, fit, is_inferred, is_own, is_isolated)
+    fault = Fault(kind, item, Phase.FAILS, told.cause, users.all, users.holders, fit, is_inferred, is_own, is_isolated)
+    return replace(fault, remounted=told.remounted)
 
 
 def _linger(probe: _Probe, fault: Fault | None, now_ms: int) -> Fault | None:

@@ -13,6 +13,7 @@ from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy
 from crm.health.row import After, Effect, Health, Impact, Level
+from crm.health.status.assessment import without_effects
 from crm.health.status.model import ON_LOST_NODE, SINCE, ClusterStatus, Notice, ResourceStatus, State, as_notices
 from crm.health.status.outages import (
     Headline,
@@ -129,7 +130,8 @@ def shown_notices(status: ClusterStatus) -> tuple[Notice, ...]:
     """
     first = stopped_service(status)
     steps = first.remedy.splitlines() if first else ()
-    others = (each for each in status.found if not (each.effect is Effect.WAITS and each.remedy in steps))
+    found = without_effects(status.found)
+    others = (each for each in found if not (each.effect is Effect.WAITS and each.remedy in steps))
     accepted = (each for each in status.verdict.findings if each.accepted)
     return as_notices((*filter(None, [first]), *others, *switched_off(status), *accepted))
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from agents.common.foreign_text import command_line
 from crm.admin.commands.resources import RenewDefaults
 from crm.admin.verbs import generated_settings
 from crm.cib.records.node_faults import FENCE_AFTER_S, OPTION, Fault, Kind, Phase
@@ -21,12 +22,18 @@ from crm.policy.unfit_comparison import Weight, weigh
 from crm.policy.unfit_services import Service
 
 MAX_NAMED: Final = 4
+_ITEM: Final = ""
+"""Stands for the interface or the mount point in a command."""
 _REPAIRS: Final = {
-    Kind.NETWORK: ("check the cable, the switch and the gateway", "ip link show {}"),
-    Kind.ROUTE: ("restore the route. If it has gone on purpose, delete it on the other nodes too", "ip route show"),
-    Kind.DISK: ("the kernel says what is wrong with the disk", "dmesg"),
-    Kind.PROCESS: ("look for a lack of memory, or for too many processes", "systemctl status vigild"),
+    Kind.NETWORK: ("check the cable, the switch and the gateway", ("ip", "link", "show", _ITEM)),
+    Kind.ROUTE: (
+        "restore the route. If it has gone on purpose, delete it on the other nodes too",
+        ("ip", "route", "show"),
+    ),
+    Kind.DISK: ("the kernel says what is wrong with the disk", ("dmesg",)),
+    Kind.PROCESS: ("look for a lack of memory, or for too many processes", ("systemctl", "status", "vigild")),
 }
+_REMOUNT: Final = "make it writable again", ("mount", "-o", "remount,rw", _ITEM)
 
 
 def read(state: ClusterState) -> Iterator[Finding]:
@@ -87,8 +94,8 @@ def _of_fault(node: Node, fault: Fault, users: Sequence[Service]) -> Finding:
     here = [each for each in users if each.serves_on(node)]
     is_common = fault.inferred and not fault.fit
     level = Level.ERROR if not is_common and any(each.suffers_from(fault, node) for each in here) else Level.WARNING
-    words, command = _REPAIRS[fault.kind]
-    repair = Step(f"On {node.name}, {words}", command.format(fault.item), node=node.name)
+    words, command = _REMOUNT if fault.remounted else _REPAIRS[fault.kind]
+    repair = Step(f"On {node.name}, {words}", command_line(each or fault.item for each in command), node=node.name)
     effect, step = _effect(node, fault, here) if here else (f"It is no good spare for {_names(users)}.", NOTHING)
     text = f"On {node.name}, {fault.cause}. {effect}"
     return _finding(Code.NODE_UNFIT, level, node, fault, text, Remedy(repair, step))

@@ -15,7 +15,7 @@ from crm.health.finding import Finding, Verdict
 from crm.health.row import Heading, Level
 from crm.health.self_check import own_conditions
 from crm.health.status import conditions
-from crm.health.status.assessment import assessed
+from crm.health.status.assessment import assessed, without_effects
 from crm.health.status.model import ClusterStatus
 from crm.health.status.read import read
 from crm.health.status.steps import CHECK_FENCING
@@ -50,11 +50,12 @@ def examine(shell: Shell) -> Verdict:
 def lines(verdict: Verdict, *, local: bool, here: str = "") -> Iterator[str]:
     """Yield the bad points with their remedies, worst first, and then the others. `local`: files were checked here."""
     bad: dict[str, list[Finding]] = {}
-    for each in verdict.problems:
+    for each in without_effects(verdict.problems):
         bad.setdefault(_title(each, here), []).append(each)
     for title, found in bad.items():
         yield from _bad(title, found)
-    unsaid = {*bad, _REST if bad.keys() - _POINTS else "", "" if local else _FILES}
+    titles = {_title(each, here) for each in verdict.problems}
+    unsaid = {*titles, _REST if titles - {*_POINTS} else "", "" if local else _FILES}
     yield from (f"good  {title}" for title in _POINTS if title not in unsaid)
     yield from dict.fromkeys(each.cause for each in verdict.findings if each.accepted)
     if any(each.is_acceptable for each in verdict.problems):
