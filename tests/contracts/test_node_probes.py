@@ -57,18 +57,25 @@ async def main():
 asyncio.run(asyncio.wait_for(main(), 60))
 """
 INTERFACE = """
-import subprocess, sys, time
+import subprocess, sys
 from messaging.links import arp, interface_probe
+class Clock(interface_probe.Clock):
+    time_s = 0.0
+    def now_s(self):
+        return self.time_s
+    def wait(self, sockets, limit_s):
+        self.time_s += 0 if limit_s and sockets.poll(50) else limit_s
+clock = Clock()
 asked, ask = [], arp.ArpAsker.ask
-arp.ArpAsker.ask = lambda self, address: (asked.append(time.monotonic()), ask(self, address))
+arp.ArpAsker.ask = lambda self, address: (asked.append(clock.now_s()), ask(self, address))
 interface_probe.GATEWAY_CHECKS = 1
-probe = interface_probe.InterfaceProbe("d0")
+probe = interface_probe.InterfaceProbe("d0", clock)
 for change in sys.argv[1:]:
     subprocess.run(change, shell=True, check=True)
     before = len(asked)
     reach, neighbours = probe.ask(["192.0.2.1", "192.0.2.2"], [])
     print(reach.name, neighbours, len(asked) - before)
-assert all(later - earlier >= interface_probe.SPACING_S for earlier, later in zip(asked, asked[1:]))
+assert all(later - earlier > interface_probe.SPACING_S - 1e-9 for earlier, later in zip(asked, asked[1:]))
 """
 
 
@@ -138,3 +145,13 @@ def test_the_kernel_drops_routes_with_their_interface_and_shows_that(
 ) -> None:
     network.run("ip route add 10.0.0.0/8 via 192.0.2.254; ip route add 198.51.100.0/24 via 192.0.2.2")
     assert python(network, ROUTES, change) == [found]
+
+
+@pytest.mark.parametrize(
+    ("change", "advice"), [("ip link set d0 down", "these are down: d0"), ("ip address flush d0", "name one with nic")]
+)
+def test_an_address_without_a_network_names_an_interface_that_is_down(
+    network: Namespace, change: str, advice: str
+) -> None:
+    network.run(f"ip address add 192.0.2.1/24 dev d0; {change}")
+    assert network.operate("start", ip="192.0.2.9")["reason"].endswith(advice)

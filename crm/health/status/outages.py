@@ -69,7 +69,8 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
         return stalled
     failures, cause = failures_of(status, [first]), cause_of(status, first.id)
     unknown = {node for leaf in leaves(first) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
-    lost = [node for node in status.nodes if node.name in cause.nodes or node.name in unknown]
+    spares = _absent_spares(status, down[0], set(cause.nodes) - unknown) if failures else []
+    lost = [node for node in status.nodes if node.name in {*cause.nodes, *unknown} - {*spares}]
     needs = [each for each in status.resources if each.id in cause.services] if cause.services else []
     waiting = waits_for(status, parts | unknown)
     reasons: list[str] = []
@@ -100,7 +101,7 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
         said = _reasons(theirs, (), f"{needs[0].id} failed on {{}}")
         reason, steps = ", and ".join([*_reasons((), lost), needed, *said]), tuple(_repairs(status, theirs, needs[0]))
     else:
-        reasons = [*_other_reason(status, first, failures), *_reasons(failures, lost)]
+        reasons = [*_other_reason(status, first, failures), *_reasons(failures, lost), *_cannot_take_over(spares)]
         reason, steps = ", and ".join(reasons), tuple(_repairs(status, failures, first))
     banned = [ban for ban in status.bans if ban.resource in parts and not ban.prefers and not ban.expired]
     if not steps and banned:
@@ -118,6 +119,19 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     return Headline(
         Health.DOWN, f"{names_of(down)} {verb} down", reason.rstrip("."), since, down[0].id, steps, to_start
     )
+
+
+def _absent_spares(status: ClusterStatus, service: ResourceStatus, absent: set[str]) -> list[str]:
+    """Return the absent nodes after which the service has served on a present one. Their loss has not ended it."""
+    served = {each.node: each.served for each in status.spares if each.service == service.id}
+    present = (node.name for node in status.nodes if node.state not in AWAY)
+    last_s = max((served.get(name, 0) for name in present), default=0)
+    return sorted(name for name in absent if name in served and served[name] < last_s)
+
+
+def _cannot_take_over(spares: Sequence[str]) -> Iterator[str]:
+    if spares:
+        yield f"the spare{'s' * (len(spares) > 1)} {listed(spares)} {'is' if len(spares) == 1 else 'are'} offline"
 
 
 def _stall(

@@ -80,6 +80,20 @@ def test_a_failed_start_and_the_absent_node_are_both_named() -> None:
     assert headline(read(cib, None, NOW)).reason == f"b is lost, and a cannot start it: {FULL}"
 
 
+@pytest.mark.parametrize(
+    ("on_a_s", "reason"),
+    [
+        (50, f"a cannot start it: {FULL}, and the spare b is offline"),
+        (-50, f"b is lost, and a cannot start it: {FULL}"),
+    ],
+)
+def test_a_loss_after_which_the_service_has_served_is_not_told_as_the_beginning(on_a_s: int, reason: str) -> None:
+    cib = broken(settled(site("a b", POWER, WEB), off="b"), "web", "a")
+    last_ms = {"a": (NOW - 100 + on_a_s) * 1000, "b": (NOW - 100) * 1000}
+    served = {"web": {"first_ms": 1, "deleted_ms": 0, "unnamed_ms": 0, "last_ms": last_ms}}
+    assert headline(read(cib, {"served": served, "quorum": {"quorate": True}}, NOW)).reason == reason
+
+
 def test_a_failure_that_the_cluster_repairs_has_nothing_to_do_with_an_absent_node() -> None:
     cib = settled(site("a b", POWER, f"{WEB} op monitor interval=10s"), off="b")
     fail(cib, OperationSpec("web", "monitor", 10_000, "a", 1), NOW)
