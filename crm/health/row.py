@@ -135,7 +135,7 @@ class After(Flag):
     CATCHING_UP = auto()
     """Some copy catches up."""
     STALL = auto()
-    """Its service is down for the wait that it describes (`crm.health.stalls`)."""
+    """Its service is down for the wait that it describes (`crm.policy.history.stalls`)."""
 
 
 class InUpdate(Enum):

@@ -146,6 +146,12 @@ class Node:
         """Whether this is a guest or bundle node, which runs inside a resource."""
         return self.kind is NodeKind.GUEST or self.kind is NodeKind.BUNDLE
 
+    @property
+    def is_lost(self) -> bool:
+        """Whether nothing is known about this node: it is lost, or the member that was connected to it is."""
+        holders = [] if self.connection is None else self.connection.active_nodes
+        return any(nodes and all(each.unclean and not each.online for each in nodes) for nodes in ([self], holders))
+
     def __repr__(self) -> str:
         return f"<Node {self.name}>"
 

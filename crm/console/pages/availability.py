@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
-from crm.admin.verbs.overview.words import duration
 from crm.admin.verbs.target import read
 from crm.console.changes import Changes
 from crm.health.availability import report
 from crm.health.availability.from_events import Row, State
+from crm.health.availability.report import duration
 
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target

@@ -24,7 +24,7 @@ from crm.core.controller.messages import Changes
 from crm.daemon.base import clock
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.node.assembly import Node
-from crm.health import stalls
+from crm.policy.history import stalls
 from crm.policy.replicas import drbd_states, records
 from crm.policy.replicas.drbd_states import Copy
 

@@ -1,4 +1,4 @@
-"""Tells the cluster which units of this node wait for a package (`crm.health.stalls`).
+"""Tells the cluster which units of this node wait for a package (`crm.policy.history.stalls`).
 
 It sends nothing while the attribute is right. After each join it looks again, because an earlier crm may have left one.
 """
@@ -14,7 +14,7 @@ from agents.common.ipc.errors import ApiError
 from crm.core.controller.messages import Changes
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.node.assembly import Node
-from crm.health import stalls
+from crm.policy.history import stalls
 
 RETRY_S: Final = 1.0
 

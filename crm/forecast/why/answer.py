@@ -36,6 +36,7 @@ from crm.health.status.steps import decide_again
 from crm.health.status.waiting import Waiting
 from crm.health.status.words import for_several, once
 from crm.policy.explain import Explanation, explain
+from crm.policy.history import stalls
 from crm.policy.history.fencing import Silence
 from crm.policy.model import INFINITY, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.reasons.facts import constraint_element, depends_on_circumstances
@@ -43,6 +44,7 @@ from crm.policy.reasons.hands_off import needs_connection
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
 from crm.policy.replicas import copies, keepers, records
+from crm.policy.resources.meta import is_promotable
 
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
@@ -181,10 +183,20 @@ def answer(
     ways = ways_out(question.part, now, resource, node)
     given = _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
     faults = (Step(each.cause) for each in unfit.of_service(found.state, found.rsc))
-    hints = (*faults, *needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints)
+    hints = (*_stalls(found), *faults, *needs.sentences(found.state, found.rsc), *_about_data(found), *given.hints)
     return replace(
         given, facts=(*given.facts, *_fenced(question, found)), hints=hints, first=tuple(_last_copy(question, found))
     )
+
+
+def _stalls(found: _Explained) -> Iterator[str]:
+    """Yield why instances run, but serve nobody. `_about_data` tells that of a database."""
+    known = stalls.Stalls(found.state.nodes)
+    for leaf in found.rsc.leaves():
+        stall = known.of(leaf)
+        should_serve = bool(leaf.promoted_on) or not is_promotable(leaf)
+        if stall and should_serve and not keepers.blockade(leaf.config_id, leaf.promoted_on):
+            yield Step(f"{leaf.config_id} serves nobody: {stall.cause}. The cluster waits for the end of that.")
 
 
 def _last_copy(question: _Question, found: _Explained) -> Iterator[str]:

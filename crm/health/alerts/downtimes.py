@@ -50,7 +50,7 @@ class Downtime:
     earlier: Onset | None = None
     """Its true beginning, if that was before the cluster noticed the fault at `begin_ms`."""
     stalled: bool = False
-    """Whether it has only waited, without a failure (`crm.health.stalls`)."""
+    """Whether it has only waited, without a failure (`crm.policy.history.stalls`)."""
     unconfirmed: bool = False
     """Whether its node may have gone on serving, because nobody has fenced it."""
 

@@ -17,13 +17,14 @@ from crm.cib.records import lapses, node_faults
 from crm.core.controller import membership, properties, status
 from crm.core.controller.status import reading
 from crm.core.events import words
-from crm.health import absence, stalls
+from crm.health import absence
 from crm.health.availability import services
 from crm.health.availability.fault_onsets import FaultOnsets
 from crm.health.availability.from_events import Kind, Reasons, Why, ended_by
 from crm.health.availability.recorder import Loss, Onset, PieceRecorder
 from crm.health.availability.service_state import Ending, Members, Role, ServiceState, role_of, service_of
 from crm.policy import service_parts
+from crm.policy.history import stalls
 from crm.policy.related import related
 from crm.policy.values import truthy
 

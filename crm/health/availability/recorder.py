@@ -52,7 +52,7 @@ class Sighting(NamedTuple):
     unfit: bool = False
     """Whether a fault of its node's disk or network has ended it."""
     stalled: bool = False
-    """Whether it passes its monitors, but serves nobody (`crm.health.stalls`)."""
+    """Whether it passes its monitors, but serves nobody (`crm.policy.history.stalls`)."""
     unconfirmed: bool = False
     """Whether it only counts as down because its node is lost. Without fencing, it may still run there."""
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import target as targets
-from crm.admin.verbs.overview.words import duration
+from crm.admin.verbs.overview.words import duration as crm_mon_duration
 from crm.admin.verbs.problems import VerbError, bad_request
 from crm.cib.inventory import Inventory
 from crm.cib.settings import Reader
@@ -130,6 +130,12 @@ def _members(cib: _Element, recorded: Collection[str]) -> dict[str, list[str]]:
         if name in recorded and (all_off or not is_off):
             found.setdefault(service, []).append(name)
     return found
+
+
+def duration(length_ms: int) -> str:
+    """Return a length such as `276ms`, `8.936s` or `1h2m3s`. From a minute on, fractions of a second are left out."""
+    shown_ms = length_ms if length_ms < 60_000 else length_ms - length_ms % 1000
+    return crm_mon_duration(shown_ms).replace("1000ms", "1s")
 
 
 def length_of(span: Span) -> str:

@@ -18,7 +18,7 @@ from crm.health.availability.from_events import Kind, Why
 from crm.health.availability.record import Evidence
 from crm.health.availability.recorder import Loss, Onset, Sighting
 from crm.health.availability.services import Services
-from crm.health.stalls import Stall
+from crm.policy.history.stalls import Stall
 
 if TYPE_CHECKING:
     from lxml.etree import _Element

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 from crm.admin.commands.nodes import Ready
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs import migrations
-from crm.health import stalls
 from crm.health.row import Health
 from crm.health.status.model import (
     NONE_PROMOTED,
@@ -26,13 +25,13 @@ from crm.health.status.services import health
 from crm.health.status.standby import command_to_end
 from crm.health.status.words import for_several
 from crm.policy import service_parts
+from crm.policy.history import stalls
 from crm.policy.history.activity import current_node
 from crm.policy.model import (
     Bundle,
     Clone,
     ClusterState,
     Group,
-    Node,
     NodeKind,
     Primitive,
     Resource,
@@ -89,7 +88,7 @@ class Resources:
 
     def __init__(self, state: ClusterState, *, complete: bool = True, with_stalls: bool = True) -> None:
         self._state = state
-        self._stalls = {node.name: stalls.read(node.name, node.attributes) for node in state.nodes if with_stalls}
+        self._stalls = stalls.Stalls(state.nodes if with_stalls else ())
         self._complete = complete
         self._staying = [each for each in migrations.failures(state) if migrations.stays(each)]
 
@@ -161,7 +160,7 @@ class Resources:
             nodes = [rsc.pending_node.name]
         shown = self._state_of(rsc)
         reason, flags = self._reason(rsc) if shown is State.STOPPED else "", self._flags(rsc)
-        if shown in (State.STARTED, State.PROMOTED) and (stall := self._stall(rsc)):
+        if shown in (State.STARTED, State.PROMOTED) and (stall := self._stalls.of(rsc)):
             shown, reason, flags = shown if shown is State.PROMOTED else State.WAITING, stall.cause, (*flags, STALLED)
         return ResourceStatus(
             name or (rsc.id if rsc.unique else rsc.config_id),
@@ -173,11 +172,6 @@ class Resources:
             reason,
             since=self._stops.get(rsc.config_id, 0) if shown is State.STOPPED else 0,
         )
-
-    def _stall(self, rsc: Primitive) -> stalls.Stall | None:
-        """Return why an instance serves nobody. What a lost node has last said is not known to hold."""
-        heard = (self._stalls.get(node.name, {}) for node in rsc.active_nodes if not _is_lost(node))
-        return next((each[rsc.config_id] for each in heard if rsc.config_id in each), None)
 
     @cached_property
     def _stops(self) -> dict[str, int]:
@@ -255,7 +249,7 @@ class Resources:
             return read
         wanted = [leaf for leaf in clone.leaves() if _target(leaf) not in (Role.STOPPED, Role.UNPROMOTED)]
         promoted = [leaf for leaf in wanted if leaf.role is Role.PROMOTED and not leaf.failed]
-        if not wanted or any(not _is_lost(node) for leaf in promoted for node in leaf.active_nodes):
+        if not wanted or any(not node.is_lost for leaf in promoted for node in leaf.active_nodes):
             return read
         engine = self._explanation
         same = engine and engine.state.by_id.get(clone.id)
@@ -322,7 +316,7 @@ class Resources:
                 flags.append(SEVERAL_NODES)
             if rsc.lock_node is not None:
                 flags.append(f"locked to {rsc.lock_node.name}")
-            if any(map(_is_lost, rsc.active_nodes)):
+            if any(node.is_lost for node in rsc.active_nodes):
                 flags.append(ON_LOST_NODE)
         return tuple(flags)
 
@@ -386,12 +380,6 @@ def _closed(state: ClusterState) -> str:
         elif node.online and node.maintenance and not node.is_remote:
             found.append(f"{node.name} is in maintenance (end it: {Ready((node.name,)).line})")
     return ", and ".join(found[:_MAX_REASONS]) if found else "no node may run resources"
-
-
-def _is_lost(node: Node) -> bool:
-    """Return whether nothing is known about a node: it is lost, or the member that was connected to it is."""
-    holders = [] if node.connection is None else node.connection.active_nodes
-    return any(nodes and all(each.unclean and not each.online for each in nodes) for nodes in ([node], holders))
 
 
 def _target(rsc: Resource) -> Role | None:

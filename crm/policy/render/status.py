@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from crm.policy.failed_actions import finds_no_software
+from crm.policy.history import stalls
 from crm.policy.history.activity import current_node
 from crm.policy.model import (
     Bundle,
@@ -277,6 +278,7 @@ class Listing:
         self.detail = detail
         self.pending = detail.pending
         self.lines: list[str] = []
+        self._stalls = stalls.Stalls(state.nodes)
         self.failed_probes: dict[str, list[FailedOp]] = {}  # by the resource's name in the operation key
         for failed in state.failed_ops:
             entry = failed.entry
@@ -378,7 +380,13 @@ class Listing:
             return PENDING_WORD[rsc.pending_operation]
         if rsc.role is Role.STARTED and is_promotable(rsc):
             return "Unpromoted"
+        if self._waits(rsc):
+            return "Waiting"
         return ROLE_NAMES[rsc.role if rsc.role is not Role.UNKNOWN else Role.STOPPED]
+
+    def _waits(self, rsc: Primitive) -> bool:
+        """Return whether a started resource serves nobody. A copy of a promotable one keeps its role."""
+        return self._stalls.of(rsc) is not None and not is_promotable(rsc)
 
     def _probe_text(self, rsc: Resource, node: Node | None) -> str | None:
         """Return why a probe on that node failed. All instances of a clone share the result."""
@@ -462,7 +470,7 @@ class Listing:
         leaves = instance.leaves()
         if self._is_pending(instance) or not all(map(_leaf_active, leaves)):
             return None
-        if any(leaf.removed or not leaf.managed or leaf.failed for leaf in leaves):
+        if any(leaf.removed or not leaf.managed or leaf.failed or self._waits(leaf) for leaf in leaves):
             return None
         nodes = {current_node(leaf) for leaf in leaves}
         if len(nodes) != 1 or any(len(leaf.active_nodes) > 1 for leaf in leaves):

@@ -6,7 +6,7 @@ moment older than the other, so a copy is good only if both say so.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from agents.common.formats.replication_record import (
@@ -100,17 +100,18 @@ def meaning(word: str) -> str:
     return next((text for each, text in MEANINGS.items() if each == word), "has not yet checked its copy")
 
 
-def hindrance(name: str, node: Node) -> str:
+def hindrance(name: str, attributes: Mapping[str, str]) -> str:
     """Return why the clients of a promoted node cannot write, as the rest of a sentence; empty if they can."""
-    if _condition(name, node) is Condition.BLOCKED:
+    if attributes.get(f"{MEASURED}{name}") == Condition.BLOCKED:
         return MEANINGS[Condition.BLOCKED]
-    held = node.attributes.get(HELD.format(name))
+    held = attributes.get(HELD.format(name))
     return f"takes no writes, because {held}" if held else ""
 
 
 def blockade(name: str, primaries: Collection[Node]) -> str:
     """Return a sentence about a primary whose clients cannot write; empty if there is none."""
-    return next((f"{node.name} {text}" for node in primaries if node.online and (text := hindrance(name, node))), "")
+    found = ((node.name, hindrance(name, node.attributes)) for node in primaries if node.online)
+    return next((f"{node} {text}" for node, text in found if text), "")
 
 
 def is_waiting_for_standby(name: str, primaries: Collection[Node]) -> bool:

@@ -7,10 +7,9 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, Final
 
-from crm.admin.verbs.overview.words import duration
 from crm.health.availability.from_events import Row, Span, State
 from crm.health.availability.report import Answer as Answer
-from crm.health.availability.report import length_of
+from crm.health.availability.report import duration, length_of
 
 MARKS: Final = {"DOWN|MONTH|SERVICE|AVAILABLE|OUTAGES|UNKNOWN": "bold", "node|failure|change|other": "yellow"}
 MAX_OUTAGES: Final = 10

@@ -17,13 +17,16 @@ from itertools import pairwise
 import pytest
 from conftest import LabCluster
 from test_availability_probe import ROUNDS, SEED, report, steady
+from test_lab_tiebreakers import PATIENT, drop_packets
 
 from crm.health.availability.from_events import State
+from crm.shell.lab import cluster
 
 pytestmark = [pytest.mark.extended, pytest.mark.needs("namespaces"), pytest.mark.integration, pytest.mark.timeout(1800)]
 
 INTERVAL_S = 6
 """The interval of the monitor. The alert's range may be off by so much, which also leaves room for a busy machine."""
+ROUNDING_S = 2
 CONFIGURATION = f"""property stonith-action=off
 primitive power stonith:fence_vigil_lab params ip={{power}} ipport={{power_port}} pcmk_host_list="{{machines}}"
 primitive web-ip ocf:vigil:IPaddr params ip={{address}} cidr_netmask=24 op monitor interval=5s
@@ -85,6 +88,32 @@ def test_alerts_name_the_outages_that_a_client_saw(make_lab: Callable[..., LabCl
             made.wait_idle(made.other(node))
             made.ask("power-on", node=node)
         made.wait_formed()
+
+
+@pytest.mark.needs("nft")
+@pytest.mark.parametrize("second_link", [False, True])
+def test_an_outage_behind_a_firewall_lies_within_the_range_of_its_alert(
+    make_lab: Callable[..., LabCluster], second_link: bool
+) -> None:
+    """A second link keeps the node in the cluster, so only its crash ends the outage."""
+    made = make_lab(second_link=second_link, timers=PATIENT)
+    set_up(made, "property spare-check-interval=45s\n")
+    since_ms, node, log = steady(made), made.server(), made.lab.shared / "alerts"
+    made.wait(lambda: is_answered(made, made.other(node)), "the other node gets no answer", 120)
+    drop_packets(made, node, "input", "iifname eth0")
+    if second_link:
+        made.wait(lambda: "gets no good answer" in log.read_text(), "no alert tells the silence", 180)
+        made.ask("crash", node=node)
+    made.wait(lambda: bool(RUNS.search(log.read_text())), "no alert tells the end", 120)
+    ((shortest, longest),) = RUNS.findall(log.read_text())
+    seen_s = max(later - earlier for (earlier, _), (later, _) in pairwise(made.answers(since_ms / 1000)))
+    print(f"the client saw {seen_s:.1f} s\n{log.read_text()}")
+    assert int(shortest or longest) - ROUNDING_S <= seen_s <= int(longest) + ROUNDING_S
+
+
+def is_answered(made: LabCluster, asker: str) -> bool:
+    with cluster.api(made.lab, asker, timeout_s=5.0) as client:
+        return any(row["answered"] for row in client.call("status")["conditions"].get(asker, ()))
 
 
 def test_a_remote_node_has_an_outage_when_it_freezes_and_none_when_its_member_dies(

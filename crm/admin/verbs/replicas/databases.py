@@ -123,7 +123,7 @@ def _state_of_primary(data: Copies, node: Node) -> str:
     word = node.attributes.get(f"{records.MEASURED}{data.name}", "")
     if word != Condition.FAILED and _is_being_promoted(data, node):
         return "is being promoted, and takes no writes yet"
-    return keepers.hindrance(data.name, node) or (
+    return keepers.hindrance(data.name, node.attributes) or (
         "takes writes" if word == Condition.ENTITLED else keepers.meaning(word)
     )
 

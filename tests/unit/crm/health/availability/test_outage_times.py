@@ -255,3 +255,11 @@ def test_outages_that_share_an_incident_are_told_one_by_one(crashes: int, told: 
         site.fails("n2", "web", Lapse(0, 0)).do("n2", "stop").do("n2", "start")
         site.wait(3)
     assert site.told(100)[1:] == [f"shop runs again after {told}"]
+
+
+@pytest.mark.parametrize(
+    ("length_ms", "words"),
+    [(23, "23ms"), (1000, "1s"), (8936, "8.936s"), (60_023, "60s"), (61_000, "1m1s"), (7_200_400, "2h")],
+)
+def test_the_report_mixes_no_minutes_with_milliseconds(length_ms: int, words: str) -> None:
+    assert report.duration(length_ms) == words

@@ -9,13 +9,16 @@ from lxml import etree
 from test_outage_times import Site
 
 from agents.types import Lapse
-from crm.health import stalls
+from crm.admin.verbs.overview import xmlform
+from crm.admin.verbs.overview.text import View, report
+from crm.forecast.why.answer import answer
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.selection import picture_of
 from crm.health.row import Health
 from crm.health.status.model import State
 from crm.health.status.read import of_state, read
 from crm.health.status.services import leaves
+from crm.policy.history import stalls
 from crm.policy.state import unpack
 
 CAUSE = "web.service does not run while the package web is being installed"
@@ -111,3 +114,41 @@ def test_the_finding_of_a_stall_needs_no_message_of_its_own(problem: Problem, is
 @pytest.mark.parametrize("value", ["", "[1]", "{", "7"])
 def test_a_damaged_attribute_is_no_stall(value: str) -> None:
     assert stalls.read("n1", {stalls.PACKAGE_WAITS: value}) == {}
+
+
+@pytest.mark.parametrize(
+    ("resource", "running", "rows"),
+    [(GROUP, "1", ["Waiting n1"]), (CLONE, "12", ["Waiting n1", "Started: [ n2 ]"]), (GROUP, "2", ["Started n2"])],
+)
+def test_the_rows_of_crm_mon_show_a_wait(resource: str, running: str, rows: list[str]) -> None:
+    lines = report(unpack(cluster(resource, running, "1"), 1), View())
+    assert [each.split("\t")[-1].strip(" *") for each in lines if "Started" in each or "Waiting" in each] == rows
+
+
+def test_the_xml_of_crm_mon_keeps_the_role() -> None:
+    (web,) = unpack(cluster(GROUP, "1", "1"), 1).resources[0].leaves()
+    assert xmlform.resource(web).get("role") == "Started"
+
+
+@pytest.mark.parametrize(("waiting", "is_named"), [("1", True), ("2", False)])
+def test_why_names_the_wait(waiting: str, is_named: bool) -> None:
+    said = "\n".join(answer(cluster(GROUP, "1", waiting), 1, "shop").lines())
+    assert (f"web serves nobody: on n1, {CAUSE}." in said) is is_named
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "repaired", "cause"),
+    [
+        ("replication-db", "blocked", "entitled", "n2 acknowledges no write, because it waits for a standby"),
+        ("db-held", "all connections are in use", None, "n2 takes no writes, because all connections are in use"),
+    ],
+)
+def test_a_database_that_takes_no_writes_is_down(name: str, value: str, repaired: str | None, cause: str) -> None:
+    site = Site(part="db").has("n2", "replication-db", "entitled").has("n2", name, value)
+    assert site.told(19, "down") == [f"shop is down, because {cause}."]
+    site.has("n2", name, repaired)
+    assert (site.told(), site.lengths()) == (["shop runs again after 20 to 30 s, on n1."], ["20s to 30s"])
+
+
+def test_an_attribute_of_a_person_is_no_stall() -> None:
+    assert stalls.read("n1", {"web-held": "yes", "replication-site": "east"}) == {}
