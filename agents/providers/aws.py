@@ -4,8 +4,8 @@ What we rely on is in EC2's API reference: `StopInstances` shuts the system down
 A hibernated instance is "stopped", but keeps its memory. An Elastic IP is translated to a private address of the
 instance, and replaces the public address that this one had. A secondary address moves only within its subnet.
 
-The client gets its key and its endpoint as arguments. It reads no file of the machine's AWS settings, and never asks
-the metadata service.
+The client gets its key and its endpoint as arguments. It reads none of the machine's AWS settings, and never asks the
+metadata service.
 """
 
 from __future__ import annotations
@@ -19,9 +19,20 @@ import boto3
 import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, ParamValidationError
+from botocore.loaders import Loader
 from botocore.parsers import ResponseParserError
 
-from agents.providers.model import REQUEST_S, Account, Movable, Patience, Power, ProviderError, Server, Trouble
+from agents.providers.model import (
+    REQUEST_S,
+    Account,
+    Movable,
+    Patience,
+    Power,
+    ProviderError,
+    Server,
+    Trouble,
+    checking_answers,
+)
 
 RESERVED_FIRST: Final = 4
 """AWS keeps the first four addresses of each subnet, and the last one."""
@@ -40,6 +51,7 @@ _TROUBLES: Final = {
     **dict.fromkeys(("IncorrectInstanceState", "IncorrectState", "ConcurrentTagAccess"), Trouble.LOCKED),
 }
 _SERVER_ERROR: Final = 500
+_MODELS: Final = Loader([Loader.BUILTIN_DATA_PATH], include_default_search_paths=False)
 Json = Mapping[str, Any]
 
 
@@ -50,8 +62,6 @@ class Api:
         key_id, _, secret = account.credential.partition(":")
         if not key_id or not secret or len(account.credential.split()) != 1:
             raise ProviderError(Trouble.DENIED, "expected the access key as KEY_ID:SECRET, on one line")
-        unread = {"config_file": os.devnull, "credentials_file": os.devnull, "profile": None}
-        session = botocore.session.Session({name: (None, None, value, None) for name, value in unread.items()})
         config = Config(
             connect_timeout=REQUEST_S,
             read_timeout=REQUEST_S,
@@ -60,16 +70,19 @@ class Api:
             ignore_configured_endpoint_urls=True,
         )
         try:
-            self._client = boto3.Session(key_id, secret, None, account.region, session).client(
+            self._client = boto3.Session(key_id, secret, None, account.region, _make_session()).client(
                 "ec2", endpoint_url=account.url or None, config=config
             )
         except (BotoCoreError, ValueError) as error:
             raise ProviderError(Trouble.REFUSED, str(error)) from None
+        self.url: str = self._client.meta.endpoint_url
 
+    @checking_answers
     def list_servers(self) -> list[Server]:
         instances = (each for group in self._list("describe_instances", "Reservations") for each in group["Instances"])
         return [_read(each) for each in instances if each["State"]["Name"] != "terminated"]
 
+    @checking_answers
     def read_server(self, server_id: str) -> Server:
         return _read(self._instance(server_id))
 
@@ -91,17 +104,19 @@ class Api:
     def find_address(self, ip: str, server_id: str) -> Movable | None:
         return self.find_addresses([ip], server_id).get(ip)
 
+    @checking_answers
     def find_addresses(self, ips: Collection[str], server_id: str) -> dict[str, Movable]:
         if not (ips := [ip for ip in ips if ip_address(ip).version == 4]):
             return {}
-        elastic, interfaces = self._call("describe_addresses").get("Addresses", ()), self._interfaces(server_id)
+        elastic, interfaces = self._call("describe_addresses")["Addresses"], self._interfaces(server_id)
         first = [(each["NetworkInterfaceId"], each["PrivateIpAddress"]) for each in interfaces[:1]]
         own = [
             each["PublicIp"]
             for each in elastic
             if (each.get("NetworkInterfaceId"), each.get("PrivateIpAddress")) in first
         ]
-        found = {each["PublicIp"]: _read_elastic(each, own) for each in elastic if each["PublicIp"] in ips}
+        owners = {each["NetworkInterfaceId"]: server_id for each in interfaces}
+        found = {each["PublicIp"]: _read_elastic(each, own, owners) for each in elastic if each["PublicIp"] in ips}
         rest = [ip for ip in ips if ip not in found]
         for subnet_id in dict.fromkeys(each["SubnetId"] for each in interfaces) if rest else ():
             found |= {each.ip: each for each in self._find_secondaries(rest, subnet_id)}
@@ -115,6 +130,7 @@ class Api:
             if not any(each["PrivateIpAddress"] == ip for each in neighbours):
                 yield Movable(ip, False, tuple(map(_owner, _holders(ip, neighbours))), subnet_id)
 
+    @checking_answers
     def give_address(self, address: Movable, server_id: str, patience: Patience) -> None:
         own = [each for each in self._interfaces(server_id) if address.public or each["SubnetId"] == address.handle]
         if not own:
@@ -142,7 +158,7 @@ class Api:
         return sorted(found, key=lambda each: int(each["Attachment"]["DeviceIndex"]))
 
     def _instance(self, server_id: str) -> Json:
-        for group in self._call("describe_instances", InstanceIds=[server_id]).get("Reservations", ()):
+        for group in self._call("describe_instances", InstanceIds=[server_id])["Reservations"]:
             for each in group["Instances"]:
                 if each["InstanceId"] == server_id:
                     return dict(each)
@@ -151,7 +167,7 @@ class Api:
     def _list(self, operation: str, kind: str, **arguments: object) -> Iterator[Json]:
         for _ in range(MAX_PAGES):
             answer = self._call(operation, **arguments)
-            yield from answer.get(kind, ())
+            yield from answer[kind]
             if not answer.get("NextToken"):
                 return
             arguments["NextToken"] = answer["NextToken"]
@@ -166,6 +182,19 @@ class Api:
             raise ProviderError(Trouble.REFUSED, str(error)) from None
         except (BotoCoreError, ResponseParserError) as error:
             raise ProviderError(Trouble.UNREACHABLE, f"no answer ({type(error).__name__})") from None
+        finally:
+            # An Elastic IP that comes or goes changes this server's public address. A connection that was kept from
+            # before would then be silent until its time limit.
+            self._client.close()
+
+
+def _make_session() -> botocore.session.Session:
+    """Return a session in which each setting has its default, whatever the environment and ~/.aws say."""
+    values = {name: each[2] for name, each in botocore.session.Session.SESSION_VARIABLES.items()}
+    values |= {"config_file": os.devnull, "credentials_file": os.devnull}
+    session = botocore.session.Session({name: (None, None, value, None) for name, value in values.items()})
+    session.register_component("data_loader", _MODELS)
+    return session
 
 
 def _translate(answer: Json) -> ProviderError:
@@ -187,9 +216,13 @@ def _holders(ip: str, interfaces: list[Json]) -> list[Json]:
     return [each for each in interfaces if any(own["PrivateIpAddress"] == ip for own in each["PrivateIpAddresses"])]
 
 
-def _read_elastic(address: Json, own: list[str]) -> Movable:
-    """`own`: the Elastic IP on the first private address of the server that is to get this one."""
-    ip, holder = address["PublicIp"], address.get("InstanceId") or address.get("NetworkInterfaceId")
+def _read_elastic(address: Json, own: list[str], owners: Mapping[str, str]) -> Movable:
+    """`own`: the Elastic IP on the first private address of the server that is to get this one.
+
+    `owners`: that server, by the ids of its interfaces. An answer may name only the interface, as moto's does.
+    """
+    ip, interface = address["PublicIp"], address.get("NetworkInterfaceId", "")
+    holder = address.get("InstanceId") or owners.get(interface, interface)
     displaced = next((each for each in own if each != ip), "")
     return Movable(ip, True, (holder,) if holder else (), address["AllocationId"], True, displaced)
 

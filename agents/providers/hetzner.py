@@ -9,13 +9,25 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import wraps
 from ipaddress import ip_address, ip_network
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from hcloud import APIException, Client
 from requests import RequestException
 
 from agents.common.version import VERSION
-from agents.providers.model import REQUEST_S, Account, Movable, Patience, Power, ProviderError, Server, Trouble
+from agents.providers.model import (
+    REQUEST_S,
+    Account,
+    Arguments,
+    Movable,
+    Patience,
+    Power,
+    ProviderError,
+    Result,
+    Server,
+    Trouble,
+    checking_answers,
+)
 
 URL: Final = "https://api.hetzner.cloud/v1"
 PER_PAGE: Final = 50
@@ -31,8 +43,6 @@ _TROUBLES: Final[dict[object, Trouble]] = {
     "not_found": Trouble.NOT_FOUND,
 }
 Json = Mapping[str, Any]
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
 
 def _translating(request: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
@@ -48,10 +58,8 @@ def _translating(request: Callable[Arguments, Result]) -> Callable[Arguments, Re
             raise ProviderError(_TROUBLES.get(error.code, otherwise), f"{error.message} ({error.code})") from None
         except RequestException as error:
             raise ProviderError(Trouble.UNREACHABLE, f"no answer ({type(error).__name__})") from None
-        except (LookupError, TypeError, ValueError, AttributeError) as error:
-            raise ProviderError(Trouble.UNREACHABLE, f"the answer has an unknown form ({error!r})") from None
 
-    return translated
+    return checking_answers(translated)
 
 
 class Api:
@@ -60,9 +68,12 @@ class Api:
     def __init__(self, account: Account) -> None:
         if not account.credential.isascii() or len(account.credential.split()) != 1:
             raise ProviderError(Trouble.DENIED, "expected only the API token, as one word")
-        self._client = Client(account.credential, account.url or URL, "vigil", VERSION, timeout=REQUEST_S)
+        self.url = account.url or URL
+        self._client = Client(account.credential, self.url, "vigil", VERSION, timeout=REQUEST_S)
         # The library has no option for this. It would repeat a power-off for a minute, with no look at the rival.
         self._client._client._retry_max_retries = 0
+        # Without an `auth` of its own, requests replaces the token by a default login in root's .netrc.
+        self._client._client._session.auth = lambda request: request
 
     @_translating
     def list_servers(self) -> list[Server]:

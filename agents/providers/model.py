@@ -11,7 +11,8 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, Protocol, TypeVar
+from functools import wraps
+from typing import Final, ParamSpec, Protocol, TypeVar
 
 REQUEST_S: Final = 10.0
 """Time for the answer to one request."""
@@ -19,6 +20,7 @@ LEAST_PAUSE_S: Final = 0.25
 MOST_PAUSE_S: Final = 4.0
 PAUSE_SHARE: Final = 0.1
 """A pause is this share of the time waited so far. A quick change is seen soon, and a slow one costs few requests."""
+Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
 
@@ -59,6 +61,19 @@ class ProviderError(Exception):
     def may_pass(self) -> bool:
         """Whether a later request may succeed without a person's help."""
         return self.trouble in _PASSING
+
+
+def checking_answers(request: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+    """Turn an answer that lacks a part, as one from a proxy does, into a ProviderError."""
+
+    @wraps(request)
+    def checked(*arguments: Arguments.args, **named: Arguments.kwargs) -> Result:
+        try:
+            return request(*arguments, **named)
+        except (LookupError, TypeError, ValueError, AttributeError) as error:
+            raise ProviderError(Trouble.UNREACHABLE, f"the answer has an unknown form ({error!r})") from None
+
+    return checked
 
 
 class Power(StrEnum):

@@ -76,6 +76,7 @@ class Dialect(ABC):
         project, operation = self.project, self.name_operation(request)
         project.advance()
         project.requests[operation] += 1
+        project.callers[request.caller] += 1
 
         def strikes(fault: Fault) -> bool:
             return project.faults.strikes(fault, request.caller, operation)

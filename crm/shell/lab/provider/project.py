@@ -101,6 +101,8 @@ class Project:
         self.faults = Faults()
         self.requests: Counter[str] = Counter()
         """The number of requests, by operation."""
+        self.callers: Counter[str] = Counter()
+        """The same, by node."""
         self._last_action = 0
 
     def add_machine(self, node: str, public_ip: str, private_ip: str) -> Machine:

@@ -162,6 +162,7 @@ class Site:
                 "addresses": dict.fromkeys((each.ip for each in project.addresses), "") | holders,
                 "faults": project.faults.list(),
                 "requests": dict(project.requests),
+                "callers": dict(project.callers),
                 "times": asdict(project.times),
             }
 

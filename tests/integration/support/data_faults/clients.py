@@ -2,6 +2,7 @@
 
 One client uses the service's address. Each node also has a client of its own, on the network of the power switch. No
 partition cuts that network, so there are clients on both sides. They also find a second primary that lacks the address.
+In a lab with a provider, the clients reach both sides at their usual addresses.
 """
 
 from __future__ import annotations
@@ -35,7 +36,9 @@ CROWD_INTERVAL_S = 1.0
 class Clients:
     def __init__(self, lab: Lab, kind: type[Database], interval_s: float, address: str = "") -> None:
         self._kind = kind
-        self._hosts = {node: f"{POWER_SUBNET}.{lab.number(node)}" for node in lab.nodes}
+        self._hosts = {
+            node: lab.address(node) if lab.provider else f"{POWER_SUBNET}.{lab.number(node)}" for node in lab.nodes
+        }
         self._hosts[ADDRESS] = address or lab.service_address
         # A socket belongs to the network of the thread that has made it.
         self._inside = ThreadPoolExecutor(1, initializer=enter_network, initargs=(lab,))
