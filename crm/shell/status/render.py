@@ -193,7 +193,7 @@ def _head(status: ClusterStatus, style: Style) -> Iterable[Text]:
 
 def _notice(notice: Notice, style: Style) -> list[Text]:
     look = _LEVELS[notice.level]
-    mark = style.glyphs.bad if notice.level is Level.ERROR else style.glyphs.dot
+    mark = {Level.ERROR: style.glyphs.bad, Level.WARNING: "!"}.get(notice.level, style.glyphs.dot)
     lines = [Text(), *wrapped(Text(f"{mark} {notice.text}", look), style, 2)]
     for hint in notice.hint.splitlines():
         lines.extend(wrapped(Text(f"  {hint}"), style, 4))

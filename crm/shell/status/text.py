@@ -103,8 +103,11 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
 
 
 def _notice(notice: Notice) -> list[str]:
-    """Return the lines of a notice: the sentence, and below it what to do."""
-    return [f"  ! {notice.text}", *(f"    {line}" for line in notice.hint.splitlines())]
+    """Return the lines of a notice: the sentence, and below it what to do. Only what needs attention has a "!"."""
+    from crm.health.row import Level
+
+    mark = "-" if notice.level is Level.NOTICE else "!"
+    return [f"  {mark} {notice.text}", *(f"    {line}" for line in notice.hint.splitlines())]
 
 
 def _view(words: Sequence[str], software: tuple[str, str]) -> View:
