@@ -99,6 +99,8 @@ class Result:
     """For how long it has run here with all its writes observed. None: the node cannot observe them all."""
     writers: Sequence[str] = ()
     """The units, containers and processes that work for it. Only the node's own observer gets them."""
+    udp: Sequence[tuple[str, int]] | None = None
+    """Like `listens`, for the UDP sockets of a running unit. None: unknown, as on a node of 0.5.0."""
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Result:

@@ -70,7 +70,8 @@ class Dialog:
 
     def report(self, report: Report) -> None:
         left = (self.heading, *(f"  - {each}" for each in report.remaining)) if report.remaining else ()
-        for line in (*report.done, *left):
+        unproven = ("Not proven:", *(f"  - {each}" for each in report.unproven)) if report.unproven else ()
+        for line in (*report.done, *unproven, *left):
             self.shell.say(line)
 
 

@@ -71,6 +71,13 @@ def mounts(options: Iterable[Option]) -> list[tuple[str, str, bool]]:
 
 def tcp_ports(options: Iterable[Option]) -> list[tuple[str, int]]:
     """Return the host's address ("": all) and port for each single port that is published."""
-    published = (value for name, value in options if name == "publish" and not value.endswith(("/udp", "/sctp")))
+    return _ports(value for name, value in options if name == "publish" and not value.endswith(("/udp", "/sctp")))
+
+
+def udp_ports(options: Iterable[Option]) -> list[tuple[str, int]]:
+    return _ports(value for name, value in options if name == "publish" and value.endswith("/udp"))
+
+
+def _ports(published: Iterable[str]) -> list[tuple[str, int]]:
     outside = (each.rpartition(":")[0].rpartition(":") for each in published)
     return [(host.strip("[]"), int(port)) for host, _, port in outside if port.isdecimal()]

@@ -25,6 +25,8 @@ from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
 from agents.services.units.writes import ledger
 
+MAX_UDP: Final = 32
+"""So many UDP sockets of a unit are told. A media server has thousands."""
 _UNIT_FILES: Final = "/etc/systemd/system"
 _OF_ALL_UNITS: Final = ("/etc/passwd", "/etc/group", "/run/systemd/generator", _UNIT_FILES)
 """systemd makes the folder of its generators anew at each reload."""
@@ -39,13 +41,17 @@ def unit(check: Check) -> Result:
     if not has_systemd():  # The agent's probe reports that.
         return Result()
     found, family = inspection.with_family(check.given["unit"])
-    watched = (f"{_UNIT_FILES}/{each}" for each in (found.name, f"{found.name}.d", "multi-user.target.wants"))
+    watched = [f"{_UNIT_FILES}/{each}" for each in (found.name, f"{found.name}.d", "multi-user.target.wants")]
     parts = {"the list of its parts": " ".join(sorted(found.parts)) or "none"} if found.wrapper else {}
     optional = {path: "it" if digest else "none" for path, digest in found.files.items() if path in found.optional}
     more = _of_application(check, found, family) if family else Result()
     own = (*_arrangements(check, found), *_of_parts(check, found), *_taken_ports(check, found))
+    udp = inspection.udp_of(family)[:MAX_UDP] if found.running else None
+    # A restart by hand may open other addresses.
+    watched += [f"/proc/{each.get('MainPID')}" for each in family[:1] if udp]
     return replace(
         more,
+        udp=udp,
         obstacles=(*found.obstacles, *own, *more.obstacles),
         shared=parts | optional,
         files={path: digest for path, digest in found.files.items() if digest or path not in optional},

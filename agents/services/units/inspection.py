@@ -10,7 +10,7 @@ import pwd
 import re
 import shutil
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -265,9 +265,13 @@ def _folders(unit: Properties) -> list[str]:
 
 
 def with_udp(unit: Unit) -> Unit:
-    """Add the UDP sockets. `inspect` leaves them out, because the regular checks do not need them."""
-    family = (unit.name, *unit.parts) if unit.running else ()
-    return replace(unit, udp=sorted({place for each in family for place in _listens(show(each), udp=True)}))
+    """Add the UDP sockets. `inspect` leaves them out, because that costs another program."""
+    return replace(unit, udp=udp_of(map(show, (unit.name, *unit.parts) if unit.running else ())))
+
+
+def udp_of(family: Iterable[Properties]) -> list[tuple[str, int]]:
+    """Return the UDP sockets of a unit and its parts, the lowest ports first."""
+    return sorted({place for each in family for place in _listens(each, udp=True)}, key=lambda each: each[::-1])
 
 
 def _listens(unit: Properties, *, udp: bool = False) -> Iterator[tuple[str, int]]:

@@ -56,7 +56,7 @@ def protect(source: Source) -> Form:
         Field(
             "check",
             "Check",
-            help="It finds a hang: a URL with http, https or tcp, or a command",
+            help="It finds a hang: a URL with http, https or tcp, or a command that runs as root. UDP needs a command",
             hint="such as http://localhost:8080/health",
         ),
         Field(

@@ -10,6 +10,7 @@ from crm.console.commands import Command
 from crm.console.pages import grid, lookup
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
+from crm.health.proof import Grade
 from crm.health.status.headline import Health, health, leaves, services
 
 if TYPE_CHECKING:
@@ -97,7 +98,8 @@ class ProgressPage:
         rows = _rows(status, job.about)
         view = self._html.parts("action.parts.html")
         setback = _setback(status, job, rows)
-        done = Health.WARNING if setback else Health.GOOD
+        is_unproven = job.report is not None and job.report.proof not in (None, Grade.PROVEN)
+        done = Health.WARNING if setback or is_unproven else Health.GOOD
         how = Health.UNKNOWN if job.lost else Health.DOWN if job.problem else Health.BUSY if busy else done
         first = snapshot.may_change_all and job.adds
         standbys = [each for each in status.standbys if each.resource == job.about]

@@ -39,10 +39,13 @@ async def drill(console: Console, request: web.Request, visitor: Visitor) -> web
 
         def perform(run: Run) -> Report:
             result = procedure.perform(made, run.target, Author(PROGRAM, f"{visitor.name} via the {PROGRAM}"), run.tell)
-            return Report(tuple(result.done), tuple(result.failures), result.unproven)
+            return Report(
+                tuple(result.done), tuple(result.failures), result.unproven, result.proof, tuple(result.untested)
+            )
 
         line = shlex.join(("crm", "drill", name, *nodes))
-        return Work(made.subject.name, line, tuple(made.steps), (made.question,), proof=perform, warnings=untried)
+        warnings = (*untried, *made.warnings)
+        return Work(made.subject.name, line, tuple(made.steps), (made.question,), proof=perform, warnings=warnings)
 
     return await _ask_or_begin(console, request, visitor, f"Run a drill of {name}", make)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
@@ -13,6 +13,9 @@ from crm.shell.session import Done, ShellError
 from crm.shell.shell import shell_of
 
 app = typer.Typer(add_completion=False)
+
+NOT_TESTED: Final = 3
+"""Exit code if nothing has failed, but nothing has shown that clients are served."""
 
 _Service = Annotated[str, typer.Argument(metavar="RESOURCE", help="A service, a database, or one of its parts.")]
 _Nodes = Annotated[list[str] | None, typer.Argument(metavar="[NODE]...", help="The spares to try. Default: all.")]
@@ -37,7 +40,7 @@ def drill(
     """Prove the failover of a service by doing it.
 
     Shows its plan, and asks. Moves the service to each spare, asks it from another node, and moves it back. After a
-    failure it goes back at once. The exit code is 0 only if each spare has served.
+    failure it goes back at once. The exit code is 0 only if each spare has served, and 3 if that was not tested.
 
     Example: crm drill shop
     """
@@ -54,7 +57,11 @@ def drill(
     with for_programs.only_json(as_json):
         made = plan.plan(shell.live, resource, nodes or ())
         skipped = [each.sentence(made.subject.name).replace(" was ", " is ", 1) for each in made.untried]
-        for line in (*made.steps, *skipped) if made.spares or shell.preview else ():
+        for line in (
+            (*made.steps, *skipped, *(f"warning: {each}" for each in made.warnings))
+            if made.spares or shell.preview
+            else ()
+        ):
             shell.warn(line)
         if shell.preview and made.spares:
             shell.say(made.question)
@@ -69,8 +76,8 @@ def drill(
     if as_json:
         for_programs.answer(**result.to_json(), **about)
     else:
-        unproven = ("Not proven:", *(f"  - {each}" for each in result.unproven)) if result.unproven else ()
-        for line in (*result.done, *unproven):
+        unproven = [f"  - {each}" for each in (*result.untested, *result.unproven)]
+        for line in (*result.done, *(("Not proven:", *unproven) if unproven else ())):
             shell.say(line)
     sys.stdout.flush()  # In a log, the error comes last.
     if result.interrupted:
@@ -78,3 +85,6 @@ def drill(
         raise KeyboardInterrupt
     if result.failures:
         raise ShellError(result.failures[0], tuple(result.failures[1:]))
+    if result.untested:
+        shell.warn(f"The failover of {result.service} is not proven, because the drill has not tested its clients.")
+        raise typer.Exit(NOT_TESTED)

@@ -21,7 +21,7 @@ from crm.policy.replicas import copies
 from crm.workflows.drill import lease, questions
 from crm.workflows.drill.drilled_service import DrilledService, refusal
 from crm.workflows.drill.lease import Lease
-from crm.workflows.drill.questions import Question
+from crm.workflows.drill.questions import Examination
 from crm.workflows.drill.result import Outcome, Visit
 from crm.workflows.protect import problems as obstacles
 
@@ -42,16 +42,19 @@ class Drill:
     home: str
     spares: tuple[str, ...]
     untried: tuple[Visit, ...] = ()
-    questions: tuple[Question, ...] = ()
+    examination: Examination | None = None
     costs: tuple[str, ...] = ()
     """What the user has to accept besides the gaps."""
     unproven: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """Why the drill will not prove the service, as far as that is known before it."""
 
     @property
     def steps(self) -> list[str]:
         name = self.subject.name
         move = f"Switch the primary of {name} over" if self.subject.promoted else f"Move {name}"
-        ask = f", and ask {', '.join(map(str, self.questions))} from another node" if self.questions else ""
+        asked = self.examination.questions if self.examination else ()
+        ask = f", and ask {', '.join(map(str, asked))} from another node" if asked else ""
         back = [f"{move} to {self.home} again. After a failure, that is done at once."] if self.spares else []
         return [*(f"{move} to {each}{ask}." for each in self.spares), *back]
 
@@ -73,9 +76,10 @@ def plan(target: Target, name: str, nodes: Sequence[str] = ()) -> Drill:
     untried = tuple(Visit(each, Outcome.UNTRIED, why) for each, why in reasons.items() if why)
     if not spares:
         return Drill(subject, home, (), untried)
-    asked, gaps = questions.choose(target, state, subject, home)
+    examination, proof, gaps = questions.choose(target, state, subject, home)
     costs = dict.fromkeys(_costs(target, state, subject, spares))
-    return Drill(subject, home, spares, untried, tuple(asked), tuple(costs), (*gaps, NO_CRASH))
+    warnings = (*proof.failures, *(f"This drill cannot prove {subject.name}. {each}" for each in proof.untested))
+    return Drill(subject, home, spares, untried, examination, tuple(costs), (*gaps, NO_CRASH), warnings)
 
 
 def check_ready(target: Target, state: ClusterState, subject: DrilledService) -> str:

@@ -28,6 +28,7 @@ from crm.admin.verbs.target import edit
 from crm.cib.records import drills
 from crm.forecast.review.outcome import AGENTS_S
 from crm.health.availability import report
+from crm.health.proof import Grade, Proof
 from crm.policy.model import ClusterState, FailedOp
 from crm.policy.reasons.facts import without_stamps
 from crm.policy.reasons.outcomes import outcome
@@ -108,6 +109,7 @@ class _Procedure:
         """The node and the beginning of each move, in milliseconds since the epoch."""
         self._silent_s: dict[str, float] = {}
         """For how long the service has run on a node without an answer."""
+        self._remarks: list[str] = []
         self._lease: Lease | None = None
         self._renewal = 0.0
         self._interrupted = False
@@ -219,17 +221,23 @@ class _Procedure:
             switchover.Switch(self._name, (), node).keep(self._target, state)
 
     def _ask(self, node: str, stay_s: float) -> Visit:
-        asked, began = self._drill.questions, time.monotonic()
+        examination, began = self._drill.examination, time.monotonic()
+        assert examination is not None
         other = questions.asker(self._look(node), node, self._drill.home)
+        asked, proof = examination.questions if other else (), Proof()
 
         def silence() -> str:
-            self._look(node)
-            for each in asked if other else ():
+            nonlocal proof
+            state = self._look(node)
+            for each in asked:
                 self._renew()
                 if problem := each.problem(self._target, other):
                     self._silent_s[node] = time.monotonic() - began
                     return f"{other} gets no good answer from {each}: {problem}"
-            return ""
+            proof = examination.proof(self._target, state, node, asked)
+            if proof.failures:
+                self._silent_s[node] = time.monotonic() - began
+            return " ".join(proof.failures)
 
         def staying() -> str:
             self._look(node)
@@ -241,8 +249,12 @@ class _Procedure:
             left = silence()
         if left or self._subject.place(self._look(node)) != node:
             raise _Ended(Outcome.FAILED, left or f"it has not stayed there. See:  crm events {self._name}")
-        answered = tuple(map(str, asked)) if other else ()
-        return Visit(node, Outcome.SERVED, asked_by=other if answered else "", answered=answered)
+        self._remarks += proof.remarks
+        answered = tuple(map(str, asked))
+        outcome = Outcome.SERVED if proof.clients is Grade.PROVEN else Outcome.UNTESTED
+        is_client = any(each.is_a_clients for each in asked)
+        visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered)
+        return replace(visit, passed=proof.passed, untested=proof.untested, is_asked=is_client or bool(proof.passed))
 
     def _look(self, node: str = "") -> ClusterState:
         """Renew the lease, and return the state. End the visit if something has failed on its node."""
@@ -311,11 +323,11 @@ class _Procedure:
         if visit.outcome is Outcome.FAILED:
             text = " ".join(visit.reason.split())[:MAX_NOTE]
             attributes.put(self._target, place, drills.Failure(int(time.time()), text).value)
-        elif visit.outcome is Outcome.SERVED and name in find_node(state, visit.node).attributes:
+        elif visit.outcome.has_run and name in find_node(state, visit.node).attributes:
             attributes.delete(self._target, place)
 
     def _result(self, back: Visit | None, *, interrupted: bool) -> Result:
-        drill, unproven = self._drill, list(self._drill.unproven)
+        drill, unproven = self._drill, [*dict.fromkeys(self._remarks), *self._drill.unproven]
         if self._moves:
             lifecycle.idle_by(self._target, time.monotonic() + self._times.agents_s)
             if left := catching_up.wait(self._unprotected, 0 if interrupted else self._times.data_s, self._tell):

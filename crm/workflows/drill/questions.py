@@ -2,33 +2,29 @@
 
 Theory of operation. A firewall may keep the members out on purpose, and an application may refuse a check under another
 host name. So each question is first tried where the service runs now. A spare has to answer those that were answered
-there. The others are named as not proven.
+there. `crm.health.proof` judges whether those are enough.
 """
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
-from agents.checks.service_probe import public_checks
-from agents.common import known_agents
-from agents.common.net.health_check import UNAVAILABLE, url_of
-from agents.common.secrecy import covered
-from agents.services.guests import run_line
-from agents.services.units.facts import DNS_CHECK, DNS_PORT
+from agents.common.net.health_check import is_maintenance_page, url_of
+from agents.services.units.facts import DNS_CHECK
 from crm.admin.verbs.lifecycle import resource_in
-from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT
+from crm.health.proof import Evidence, Proof, is_command, judge, show_check
+from crm.health.protocols import Socket, sockets_of
 from crm.policy import service_parts
 from crm.policy.replicas import folders
 from crm.workflows.drill.drilled_service import DrilledService, refusal
 from crm.workflows.protect import nodes, ports
-from crm.workflows.protect.service import Service
+from crm.workflows.protect.service import Service, allowed
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -39,23 +35,27 @@ if TYPE_CHECKING:
 MAX_ADDRESSES: Final = 4
 """Each address that gives no answer costs a timeout for each of its ports."""
 _NEIGHBOUR: Final = "neighbour:"
-_Listens = list[tuple[str, int]]
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """`check`: a URL, `DNS_CHECK`, or the question whether any machine has the address."""
+    """`check`: a URL, a command, `DNS_CHECK`, or the question whether any machine has the address."""
 
     ip: str
     check: str
 
     def __str__(self) -> str:
         kinds = {DNS_CHECK: f"DNS at {self.ip}", _NEIGHBOUR: f"the address {self.ip}"}
-        return kinds.get(self.check) or covered(self.check)
+        return kinds.get(self.check) or show_check(self.check)
+
+    @property
+    def is_a_clients(self) -> bool:
+        """Whether a good answer shows that a client is served. The others can only find a fault."""
+        return self.check not in (DNS_CHECK, _NEIGHBOUR)
 
     def problem(self, target: Target, asker: str) -> str:
         """Let a node ask. Return why the answer is not good, or ""."""
-        if self.check not in (DNS_CHECK, _NEIGHBOUR):
+        if self.is_a_clients:
             return nodes.ask(target, asker, [self.check]).get(self.check, "")
         order = {"ip": self.ip, "units": "", "stop": ""}
         if self.check == _NEIGHBOUR:
@@ -67,63 +67,97 @@ class Question:
         return "" if ip_address(sender) == ip_address(self.ip) else f"the answer came from {sender}"
 
 
+@dataclass(frozen=True, slots=True)
+class Examination:
+    """How each node is tested. `configured`: the evidence without the sockets of `units`, which each node tells."""
+
+    configured: Evidence
+    units: tuple[str, ...] = ()
+    questions: tuple[Question, ...] = ()
+
+    def evidence(self, target: Target, state: ClusterState, node: str) -> Evidence:
+        known = replace(self.configured, node=node)
+        if not self.units or state.nodes_by_name[node.lower()].is_remote:
+            return known
+        return ports.with_sockets(known, nodes.inspect(target, node, self.units).units.values())
+
+    def proof(self, target: Target, state: ClusterState, node: str, answered: Sequence[Question]) -> Proof:
+        return judge(with_answers(self.evidence(target, state, node), answered))
+
+
+def with_answers(evidence: Evidence, answered: Sequence[Question]) -> Evidence:
+    return replace(evidence, answered=tuple(each.check for each in answered if each.is_a_clients))
+
+
 def asker(state: ClusterState, place: str, preferred: str = "") -> str:
     """Return a member that can ask the service on a node; "" if there is none."""
     members = [each.name for each in state.nodes if each.online and not (each.is_remote or each.unclean)]
     return min((each for each in members if each != place), key=lambda each: each != preferred, default="")
 
 
-def choose(target: Target, state: ClusterState, subject: DrilledService, home: str) -> tuple[list[Question], list[str]]:
-    """Return the questions that the service answers now, and sentences about what they leave out.
+def choose(
+    target: Target, state: ClusterState, subject: DrilledService, home: str
+) -> tuple[Examination, Proof, list[str]]:
+    """Return the questions that the service answers now, what they prove, and sentences about what they leave out.
 
     Raise VerbError if it shows a maintenance page. It would not become ready on any node.
     """
     settings, other = Reader(state.cib), asker(state, home)
     pieces = [Service.of(settings, resource_in(state.cib, name)) for name in _with_addresses(state.cib, subject)]
     ips = [ip for each in pieces for ip in each.addresses]
-    if not ips or not other:
-        why = "No other member is online" if ips else f"{subject.name} has no address"
-        return [], [f"{why}, so nobody asks it as a client. Only its monitors judge it."]
-    tcp, udp = _sockets(target, state, [each for each in pieces if each.name == subject.name], home)
-    checks = [check for each in pieces for check in each.checks]
-    chosen, gaps = [], [f"Not asked: {', '.join(rest)}."] if (rest := ips[MAX_ADDRESSES:]) else []
-    for ip in ips[:MAX_ADDRESSES]:
-        urls = public_checks(ip, checks, tcp)
-        wanted = [Question(ip, each) for each in (*urls, *([DNS_CHECK] if any(p == DNS_PORT for _, p in udp) else ()))]
-        answered = []
-        for question in wanted:
-            if problem := question.problem(target, other):
-                if problem.startswith(UNAVAILABLE):
-                    raise refusal(f"{question}: {problem}. A drill needs a service that serves; nothing was changed")
-                gaps.append(f"{other} gets no good answer from {question} even before the drill: {problem}.")
-            answered += _instead(target, question, other) if problem else [question]
-        if not answered and not (bare := Question(ip, _NEIGHBOUR)).problem(target, other):
-            answered = [bare]
-        gaps += _weaknesses(ip, answered, checks)
+    own = [each for each in pieces if each.name == subject.name]
+    checks = tuple(check for each in pieces for check in each.checks)
+    sockets = _sockets(target, state, own, home)
+    known = Evidence(subject.name, home, ports.addresses_to_ask(pieces, ips), sockets, checks=checks)
+    made = Examination(known, tuple(name for each in own for name in each.units))
+    here, gaps = made.evidence(target, state, home), list[str]()
+    if ips and not other:
+        gaps.append("No other member is online, so nobody asks it as a client.")
+    if rest := ips[MAX_ADDRESSES:]:
+        gaps.append(f"Not asked: {', '.join(rest)}.")
+    # Only a node that would run a command anyway runs it as a client.
+    commands = checks if other and allowed(state.cib, subject.name, [other]) else ()
+    chosen: list[Question] = []
+    for ip in ips[:MAX_ADDRESSES] if other else ():
+        answered, silent = _try(target, other, ip, list(_wanted(ip, here, commands)))
         chosen += answered
-        gaps += (*ports.untested_tcp(ip, tcp, urls), *_untested_udp(udp))
-    return chosen, list(dict.fromkeys(gaps))
+        gaps += (
+            f"{other} gets no good answer from {each} even before the drill: {why}." for each, why in silent.items()
+        )
+        checks = tuple(each for each in checks if not (is_command(each) and Question(ip, each) in silent))
+    made = replace(made, configured=replace(known, checks=checks, earlier=here.sockets), questions=tuple(chosen))
+    return made, judge(with_answers(replace(here, checks=checks), chosen)), list(dict.fromkeys(gaps))
 
 
-def _weaknesses(ip: str, answered: Sequence[Question], checks: Sequence[str]) -> Iterator[str]:
-    if not any(each.check != _NEIGHBOUR for each in answered):
-        yield f"No port of {ip} is asked, so only its monitors judge the application."
-    if any(each.check == DNS_CHECK for each in answered) and all(map(url_of, checks)):
-        yield "Any DNS answer counts, even without a zone. A --check with dig can ask for one of your names."
+def _wanted(ip: str, here: Evidence, commands: Sequence[str]) -> Iterator[Question]:
+    # The other ports change with each start.
+    named = {url.port for url in (url_of(each) for each in here.checks if not is_command(each)) if url}
+    lasting = [each for each in here.sockets if each.port < FIRST_RANDOM_PORT or each.port in named]
+    dns = [DNS_CHECK] if ports.serves_dns(ip, lasting) else []
+    for check in (*ports.urls_for(ip, here.checks, lasting), *dns, *ports.commands_for(ip, commands)):
+        yield Question(ip, check)
+
+
+def _try(target: Target, other: str, ip: str, wanted: Sequence[Question]) -> tuple[list[Question], dict[Question, str]]:
+    """Return the questions for an address that are answered now, and why the others are not."""
+    answered, silent = [], {}
+    for question in wanted:
+        if problem := question.problem(target, other):
+            if question.is_a_clients and is_maintenance_page(question.check, problem):
+                raise refusal(f"{question}: {problem}. A drill needs a service that serves; nothing was changed")
+            silent[question] = problem
+        answered += _instead(target, question, other) if problem else [question]
+    if not answered and not (bare := Question(ip, _NEIGHBOUR)).problem(target, other):
+        answered = [bare]
+    return answered, silent
 
 
 def _instead(target: Target, question: Question, other: str) -> list[Question]:
     """Return the question for the port of a page that clients on other nodes do not get, if that is open."""
-    if not question.check.startswith("http"):
+    if not question.check.startswith(("http://", "https://")):
         return []
     port = Question(question.ip, f"tcp://{urlsplit(question.check).netloc}")
     return [] if port.problem(target, other) else [port]
-
-
-def _untested_udp(udp: _Listens) -> Iterator[str]:
-    public = {port for host, port in udp if port != DNS_PORT and not (host and ip_address(host).is_loopback)}
-    if public:
-        yield f"Not tested: UDP port {', '.join(map(str, sorted(public)[: ports.MOST_NAMED]))}."
 
 
 def _with_addresses(cib: _Element, subject: DrilledService) -> list[str]:
@@ -139,29 +173,10 @@ def _with_addresses(cib: _Element, subject: DrilledService) -> list[str]:
     return list(dict.fromkeys((*subject.pieces, *lone)))
 
 
-def _sockets(target: Target, state: ClusterState, own: Sequence[Service], home: str) -> tuple[_Listens, _Listens]:
-    """Return the service's TCP and UDP sockets, from its units, its parameters and the members' checks."""
-    settings = Reader(state.cib)
-    tcp = [place for each in own for element in each.others for place in _configured(settings, element)]
-    tcp += _checked(target.call("status"), home, {name for each in own for name in each.members})
-    udp: _Listens = []
-    if (units := [name for each in own for name in each.units]) and not state.nodes_by_name[home.lower()].is_remote:
-        for unit in nodes.survey(target, state, units).machines[home].units.values():
-            tcp += ((host, port) for host, port in unit.listens)
-            udp += ((host, port) for host, port in unit.udp or ())
-    # The other ports change with each start.
-    named = {url.port for each in own for url in map(url_of, each.checks) if url}
-    lasting = {(host, port) for host, port in tcp if port < FIRST_RANDOM_PORT or port in named}
-    return sorted(lasting), sorted({(host, port) for host, port in udp if port < FIRST_RANDOM_PORT})
-
-
-def _configured(settings: Reader, element: _Element) -> _Listens:
-    if claims.uses(settings, element, known_agents.CONTAINER):
-        return list(run_line.tcp_ports(run_line.parse(shlex.split(settings.parameter(element, "options").text))[0]))
-    claimed = (each.value for each in claims.of(settings, element) if each.kind is known_agents.Kind.PORT)
-    return [("", int(each)) for each in claimed if each.isdecimal()]
-
-
-def _checked(about: Mapping[str, Any], home: str, members: set[str]) -> _Listens:
-    rows = (about.get("conditions") or {}).get(home, ())
-    return [(host, port) for row in rows if row["subject"] in members for host, port in row["listens"]]
+def _sockets(target: Target, state: ClusterState, own: Sequence[Service], home: str) -> tuple[Socket, ...]:
+    """Return the sockets of the resources that are no units, from their parameters and the members' checks."""
+    units = {one.get("id") for each in own for one in each.units.values()}
+    names = {name for each in own for name in each.members} - units
+    rows = (target.call("status").get("conditions") or {}).get(home, ())
+    checked = sockets_of(((host, port) for row in rows if row["subject"] in names for host, port in row["listens"]), ())
+    return (*ports.configured(Reader(state.cib), own), *checked)

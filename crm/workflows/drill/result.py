@@ -6,11 +6,19 @@ from dataclasses import asdict, dataclass
 from enum import StrEnum
 from typing import Any
 
+from crm.health.proof import Grade, Proof
+
 
 class Outcome(StrEnum):
     SERVED = "served"
     FAILED = "failed"
     UNTRIED = "untried"
+    UNTESTED = "untested"
+    """The service has run there, but nothing has shown that it serves its clients."""
+
+    @property
+    def has_run(self) -> bool:
+        return self in (Outcome.SERVED, Outcome.UNTESTED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +35,11 @@ class Visit:
     gap_s: float | None = None
     asked_by: str = ""
     answered: tuple[str, ...] = ()
+    passed: tuple[str, ...] = ()
+    """The checks on this node on which the proof rests."""
+    untested: tuple[str, ...] = ()
+    is_asked: bool = True
+    """False if only the monitors have judged the service."""
 
     def sentence(self, service: str, *, back: bool = False) -> str:
         gap = "" if self.gap_s is None else f" The gap was {self.gap_s:.1f} s."
@@ -35,8 +48,18 @@ class Visit:
             return f"{head}: {_ended(self.reason)}"
         if self.outcome is Outcome.FAILED:
             return f"{service} has failed on {self.node}: {_ended(self.reason)}{gap}"
+        is_served = self.outcome is Outcome.SERVED and self.is_asked
+        head = f"{service} is back on {self.node}" if back else f"{service} has run on {self.node}"
+        if not is_served:
+            why = (
+                "It has no clients that Vigil could ask"
+                if self.outcome is Outcome.SERVED
+                else "That it serves is not tested"
+            )
+            return f"{head}.{'' if back else f' {why}.'}{gap and f' It was stopped for {self.gap_s:.1f} s.'}"
         asked = f" {self.asked_by} got an answer from {', '.join(self.answered)}." if self.answered else ""
-        return f"{f'{service} is back on {self.node}' if back else f'{self.node} has served {service}'}.{asked}{gap}"
+        passed = f" {self.node} has passed {', '.join(self.passed)}." if self.passed else ""
+        return f"{head if back else f'{self.node} has served {service}'}.{asked}{passed}{gap}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,16 +78,25 @@ class Result:
 
     @property
     def good(self) -> bool:
-        return not self.failures
+        return self.proof is Grade.PROVEN
+
+    @property
+    def proof(self) -> Grade:
+        return Proof(tuple(self.failures), tuple(self.untested), self.left_behind).failover
+
+    @property
+    def untested(self) -> list[str]:
+        """Sentences about the ways of serving that the drill has not tried."""
+        return list(dict.fromkeys(text for each in self.visits for text in each.untested))
 
     @property
     def done(self) -> list[str]:
-        return [text for text, outcome in self._sentences() if outcome is Outcome.SERVED]
+        return [text for text, outcome in self._sentences() if outcome.has_run]
 
     @property
     def failures(self) -> list[str]:
         told = sorted(self._sentences(), key=lambda each: each[1] is not Outcome.FAILED)
-        found = [text for text, outcome in told if outcome is not Outcome.SERVED]
+        found = [text for text, outcome in told if not outcome.has_run]
         found += self.left_behind
         if failed := [each.node for each in self.visits if each.outcome is Outcome.FAILED]:
             found.append(f"After the repair, try again:  crm drill {self.service} {' '.join(failed)}")
@@ -80,7 +112,8 @@ class Result:
         return [*((each.sentence(self.service), each.outcome) for each in self.visits), *back]
 
     def to_json(self) -> dict[str, Any]:
-        return {"good": self.good, **asdict(self), "failures": self.failures}
+        judged = {"failures": self.failures, "proof": self.proof, "untested": self.untested}
+        return {"good": self.good, **asdict(self), **judged, "unproven": (*self.untested, *self.unproven)}
 
 
 def _ended(text: str) -> str:

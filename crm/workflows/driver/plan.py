@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from crm.health.proof import Grade, worst
 from crm.workflows.driver import driver
 
 if TYPE_CHECKING:
@@ -33,9 +34,14 @@ class Report:
     done: tuple[str, ...]
     failures: tuple[str, ...] = ()
     remaining: tuple[str, ...] = ()
+    proof: Grade | None = None
+    """What is proven about the service, if the work has judged one. Only `failures` make the work itself fail."""
+    unproven: tuple[str, ...] = ()
+    """Why that grade is not better, besides the `failures`."""
 
     def followed_by(self, other: Report) -> Report:
-        return Report(self.done + other.done, self.failures + other.failures, self.remaining + other.remaining)
+        told = self.done + other.done, self.failures + other.failures, self.remaining + other.remaining
+        return Report(*told, worst((self.proof, other.proof)), self.unproven + other.unproven)
 
 
 @dataclass(frozen=True, slots=True)

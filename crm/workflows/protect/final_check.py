@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from agents.checks.port_probe import how_to_open
-from agents.checks.service_probe import public_checks
 from agents.common.foreign_text import command_line
-from agents.common.net.health_check import port_of, url_of
-from agents.common.secrecy import covered
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up
@@ -18,6 +15,8 @@ from crm.admin.verbs.target import read
 from crm.cib.settings import Reader
 from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser
+from crm.health.proof import Evidence, Grade
+from crm.health.protocols import advise_check
 from crm.health.status.left_behind import Writes
 from crm.workflows.driver.plan import Report
 from crm.workflows.protect import nodes, ports, problems, provider_address
@@ -49,19 +48,25 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
     found = nodes.survey(target, state, design.units, design.ip)
     if stopped := [unit for unit in design.units if home not in found.running(unit)]:  # As in maintenance.
         why = unmanaged.reason(cib, name) or "the cluster has not recovered it yet"
-        return Report((), (f"{', '.join(stopped)} does not run on {home}: {why}.",))
+        return Report((), (f"{', '.join(stopped)} does not run on {home}: {why}.",), proof=Grade.FAILED)
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
-    asked = _from_outside(target, design, hosts, home) if design.ip else Report(())
-    asked = provider_address.complete(asked, design.ip, hosts, home)
     writes = Writes(state, target.call("status"), service.members)
+    left = tuple(f"A failover would leave the data in {each.path} behind. See:  crm status" for each in writes.left)
+    known = Evidence(name, home, (design.ip,) if design.ip else (), checks=design.checks, left=left)
+    evidence = ports.with_sockets(known, found.machines[home].units.values())
+    evidence, asked = _from_outside(target, evidence, hosts) if design.ip else (evidence, Report(()))
+    asked = ports.judged(evidence, provider_address.complete(asked, design.ip, hosts, home))
+    # The proof has its own advice about a check.
+    advice = "" if design.checks or asked.proof is Grade.UNTESTED else advise_check(name, design.ip, evidence.sockets)
     remaining = (
         *asked.remaining,
         *in_faults(target, state, name),
+        *unwatched(list(found.machines[home].units.values()), advice, checked=bool(design.checks)),
         *_remaining(state, design, service, found, hosts, home, writes),
     )
     wrappers = (each for each in found.machines[home].units.values() if each.parts or each.containers)
     watched = (f"{each.name} is watched through {', '.join((*each.parts, *each.containers))}." for each in wrappers)
-    return Report((f"{name} runs on {home}.", *watched, *asked.done), asked.failures, remaining)
+    return replace(asked, done=(f"{name} runs on {home}.", *watched, *asked.done), remaining=remaining)
 
 
 def not_running(state: ClusterState, name: str) -> Report | None:
@@ -70,45 +75,25 @@ def not_running(state: ClusterState, name: str) -> Report | None:
     if down := [each for each in find(state, name).leaves() if each.failed or not each.active_nodes]:
         if Reader(cib).meta(resource_in(cib, down[0].id), "target-role").text.lower() == "stopped":
             return Report((f"{name} is stopped on purpose. To start it:  crm resource start {name}",))
-        return Report((), (f"{name} is configured, but does not run. See:  crm why {name}",))
+        return Report((), (f"{name} is configured, but does not run. See:  crm why {name}",), proof=Grade.FAILED)
     return None
 
 
-def _listens(found: Survey, node: str) -> list[tuple[str, int]]:
+def _listens(found: Survey, node: str) -> bool:
     units = found.machines[node].units.values() if node in found.machines else ()
-    return sorted({(host, port) for unit in units for host, port in unit.listens})
+    return any(unit.listens for unit in units)
 
 
-def _from_outside(target: Target, design: Design, hosts: Survey, home: str) -> Report:
-    ip, listens = design.ip, _listens(hosts, home)
-    other = next((node for node in hosts.machines if node != home), "")
-    if not other:
-        return Report((), remaining=(f"No other node is online, so nobody has asked {ip} from outside.",))
-    checks = public_checks(ip, design.checks, listens)
-    tcp, udp = _by_tcp(target, ip, checks, hosts, home, other), ports.by_udp(target, ip, hosts, home, other)
-    spares = ports.of_spares(target, ip, hosts, home, other)
-    remaining = (*spares.remaining, *tcp.remaining, *ports.untested_tcp(ip, listens, checks), *udp.remaining)
-    return Report((*tcp.done, *udp.done, *spares.done), (*tcp.failures, *udp.failures), remaining)
-
-
-def _by_tcp(target: Target, ip: str, checks: Sequence[str], hosts: Survey, home: str, other: str) -> Report:
-    listens = _listens(hosts, home)
-    if not checks and hosts.by_provider:
-        return Report((), remaining=(f"The service has no TCP port, so {other} has not asked {ip} by TCP.",))
-    if not checks and not hosts.machines[other].address.owner:
-        return Report((), (f"{other} does not find {ip} in its network.",))
-    if not checks:
-        return Report((f"{other} finds {ip} in its network. The service has no TCP port, so it was not asked by TCP.",))
-    failed = nodes.ask(target, other, checks)
-    lines = tuple(f"{other} gets no good answer from {covered(check)}: {why}." for check, why in failed.items())
-    if answered := [covered(check) for check in checks if check not in failed]:
-        return Report((f"{other} gets an answer from {', '.join(answered)}.",), remaining=lines)
-    closed = how_to_open(port_of(url) for url in map(url_of, checks) if url)
-    hint = f"Check the firewall of {home}, and the application's settings. If a port is closed, {closed}."
-    if listens and not any(host in ("", ip) for host, _ in listens):
-        where = ", ".join(f"{host} port {port}" for host, port in listens)
-        hint = f"The service listens only on {where}. Let it listen on {ip}, or on all addresses."
-    return Report((), (*lines, hint))
+def _from_outside(target: Target, evidence: Evidence, hosts: Survey) -> tuple[Evidence, Report]:
+    ip, home = evidence.ips[0], evidence.node
+    if not (other := next((node for node in hosts.machines if node != home), "")):
+        return evidence, Report((), remaining=(f"No other node is online, so nobody has asked {ip} from outside.",))
+    asker = hosts.machines[other]
+    if not (asker.address.owner or hosts.by_provider or ports.urls_for(ip, evidence.checks, evidence.sockets)):
+        return evidence, Report((), (f"{other} does not find {ip} in its network.",))
+    knows_dns = all(each.udp is not None for each in asker.units.values())
+    evidence, asked = ports.ask(target, evidence, other, knows_dns=knows_dns)
+    return evidence, asked.followed_by(ports.of_spares(target, ip, hosts, home, other))
 
 
 def in_faults(target: Target, state: ClusterState, name: str) -> Iterator[str]:
@@ -122,8 +107,8 @@ def in_faults(target: Target, state: ClusterState, name: str) -> Iterator[str]:
         yield f"{name} stays down after these faults: {'; '.join(fatal)}. See:  crm rehearse"
 
 
-def unwatched(units: Sequence[Unit], again: str, *, checked: bool) -> Iterator[str]:
-    """Yield what the monitors of these running units miss. `again` is the command that changes the service."""
+def unwatched(units: Sequence[Unit], advice: str, *, checked: bool) -> Iterator[str]:
+    """Yield what the monitors of these running units miss. `advice`: the check to add, if it is not named elsewhere."""
     own = {each.name for each in units}
     for unit in units:
         for part in unit.dead_parts:
@@ -132,12 +117,13 @@ def unwatched(units: Sequence[Unit], again: str, *, checked: bool) -> Iterator[s
             yield f"{part} does not stop with {unit.name}, so it can run on two nodes. Give it PartOf={unit.name}."
     if checked:
         return
+    add = f" Add {advice}" if advice else ""
     if blind := ", ".join(each.name for each in units if each.wrapper and not (each.parts or each.containers)):
-        yield f"systemd sees no process of {blind}, so only a check can notice a crash:  {again} --check URL"
+        yield f"systemd sees no process of {blind}, so only a check can notice a crash.{add}"
     elif any(each.parts for each in units):
-        yield f"Only a check can notice a hang, or a crash outside the watched units:  {again} --check URL"
+        yield f"Only a check can notice a hang, or a crash outside the watched units.{add}"
     else:
-        yield f"A crash is noticed, but a hang is not:  {again} --check URL"
+        yield f"A crash is noticed, but a hang is not.{add}"
 
 
 def _remaining(
@@ -153,7 +139,6 @@ def _remaining(
             yield f"{unit} runs on {' and '.join(running)}. To end that:  crm resource refresh {design.name}"
     yield from problems.hazards(found, units, units, design.ip)
     yield from problems.differences(hosts, units)
-    yield from unwatched(list(found.machines[home].units.values()), again, checked=bool(design.checks))
     is_copied = service.others or mirror_of(state.cib, design.name) is not None or of_service(state.cib, design.name)
     # Only an observation shows that a service is stateless.
     if not is_copied and (writes.doubt(home) or writes.left):

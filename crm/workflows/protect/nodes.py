@@ -59,6 +59,10 @@ def survey(target: Target, state: ClusterState, units: Iterable[str], ip: str = 
     return Survey(machines, tuple(node.name for node in members if node.name not in online))
 
 
+def inspect(target: Target, node: str, units: Iterable[str]) -> Machine:
+    return Machine.of(_call(target, "application.inspect", node, "inspect", Order(tuple(units))))
+
+
 def ask(target: Target, node: str, checks: Iterable[str]) -> dict[str, str]:
     """Run checks on a node. Return those that fail, with their reasons."""
     found = {each: _call(target, "application.inspect", node, "ask", Order(checks=(each,)))[each] for each in checks}

@@ -8,16 +8,13 @@ runs on another node.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from agents.checks.service_probe import public_checks
 from agents.common.foreign_text import command_line
 from agents.common.secrecy import covered
-from agents.services.guests import run_line
 from agents.services.guests.facts import CONTAINER, MACHINE, Copy, Order
 from agents.storage.mirror.scope import is_within
 from crm.admin.editing.configuration import Configuration
@@ -27,8 +24,9 @@ from crm.admin.verbs.resources import find, places, state_in
 from crm.admin.verbs.target import read
 from crm.api.node_names import spelled
 from crm.forecast.review import plan as planning
+from crm.health.proof import Evidence
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import final_check, needs, nodes, problems, provider_address
+from crm.workflows.protect import final_check, needs, nodes, ports, problems, provider_address
 from crm.workflows.protect.adopt import assume_found
 from crm.workflows.protect.guests import host_comparison, hosts, resources
 from crm.workflows.protect.guests.resources import Design, Guest
@@ -97,11 +95,12 @@ class Takeover:
         if down := final_check.not_running(state, name):
             return down
         home = places(find(state, name))[0].node
-        asked = _from_outside(target, state, guest, home)
+        evidence, asked = _from_outside(target, state, guest, home)
         for ip in list(guest.service.addresses)[: self.design.by_provider]:
             asked = provider_address.complete(asked, ip, nodes.survey(target, state, (), ip), home)
+        asked = ports.judged(evidence, asked)
         remaining = (*self.remarks, *asked.remaining, *final_check.in_faults(target, state, name))
-        return Report((f"{name} runs on {home}.", *asked.done), asked.failures, remaining)
+        return replace(asked, done=(f"{name} runs on {home}.", *asked.done), remaining=remaining)
 
 
 class _Inquiry:
@@ -280,21 +279,21 @@ def _disturbance(configuration: Configuration, guest: Guest) -> Iterator[str]:
             yield f"The cluster will {step.change.lower()} {guest.service.name} ({step.where})."
 
 
-def _from_outside(target: Target, state: ClusterState, guest: Guest, home: str) -> Report:
+def _from_outside(target: Target, state: ClusterState, guest: Guest, home: str) -> tuple[Evidence, Report]:
     """Ask the published ports of a container from another node."""
     ip = next(iter(guest.service.addresses), "")
-    ports = run_line.tcp_ports(run_line.parse(shlex.split(guest.parameters.get("options", "")))[0])
+    sockets = ports.published(guest.parameters.get("options", ""))
+    evidence = Evidence(guest.service.name, home, (ip,) if ip else (), sockets, checks=tuple(guest.service.checks))
     other = next((each.name for each in state.nodes if each.online and not each.is_remote and each.name != home), "")
-    if not (ip and ports and other):
-        return Report(
-            (), remaining=(f"Nobody has asked {ip}: that needs a published port and a second node.",) * bool(ip)
-        )
-    checks = public_checks(ip, tuple(guest.service.checks), ports)
+    if not (ip and sockets and other):
+        nobody = (f"Nobody has asked {ip}: that needs a published port and a second node.",) * bool(ip)
+        return evidence, Report((), remaining=nobody)
+    checks = ports.urls_for(ip, evidence.checks, sockets)
 
     def silence() -> str:
         return "; ".join(f"{covered(check)}: {why}" for check, why in nodes.ask(target, other, checks).items())
 
     if failed := catching_up.wait(silence, final_check.OPEN_PORT_S):
         hint = f"It may still be starting. See on {home}:  {command_line(('podman', 'logs', guest.parameters['name']))}"
-        return Report((), (f"{other} gets no answer from {failed}.", hint))
-    return Report((f"{other} gets an answer from {', '.join(map(covered, checks))}.",))
+        return evidence, Report((), (f"{other} gets no answer from {failed}.", hint))
+    return ports.ask(target, evidence, other, knows_dns=False)

@@ -26,6 +26,7 @@ from applications import page
 from applications.clients import Client
 from applications.page import Loss, When
 from applications.table import Application
+from crm.shell.commands.drill import NOT_TESTED
 from crm.shell.lab.layout import LabError
 
 if TYPE_CHECKING:  # It needs the fixtures of the labs, and tests/storage brings its own machines.
@@ -117,7 +118,8 @@ class Driver:
         with self._step("drill"):
             for name in names:
                 said = self._hosts.crm(self._spare, "drill", name, "--force", "--json", check=False)
-                assert not said.returncode, said.stdout + said.stderr
+                # The clients of this suite test what the drill cannot ask, such as DNS and DHCP.
+                assert said.returncode in (0, NOT_TESTED), said.stdout + said.stderr
                 (visit,) = json.loads(said.stdout)["visits"]
                 self._note(f"drill of {name}: {visit['node']} answered at {', '.join(visit['answered'])}")
                 assert visit["answered"]

@@ -71,9 +71,9 @@ def test_a_list_of_units_that_has_timed_out_is_unknown(tmp_path, monkeypatch):
     ],
 )
 def test_the_promise_follows_the_units_type(unit, words):
-    (said,) = unwatched([unit], "crm protect a", checked=False)
+    (said,) = unwatched([unit], "a check", checked=False)
     assert said.startswith(words)
-    assert not list(unwatched([unit], "crm protect a", checked=True))
+    assert not list(unwatched([unit], "a check", checked=True))
 
 
 def test_an_ordinary_line_of_a_killed_program_is_kept_but_not_quoted():

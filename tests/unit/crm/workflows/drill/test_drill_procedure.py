@@ -44,6 +44,7 @@ class Cluster(DocumentTarget):
         edit = Configuration(xml.parse(EMPTY))
         edit.apply(parse(f"node 1: n1\nnode 2: n2\nnode 3: n3\nproperty stonith-enabled=false\n{text}"), Mode.UPDATE)
         super().__init__(edit.root, check=False)
+        self.udp = {}
         self.broken, self.silent, self.route, self.on_ask = set(), {}, [], lambda: None
         for node in ("n1", "n2", "n3"):
             inject.node_up(self.load(), node)
@@ -78,7 +79,10 @@ class Cluster(DocumentTarget):
                 self.on_ask()
                 return {params["checks"]: self.silent.get(self.place, "")}
             case "application.inspect", _:
-                units = {name: Unit(name, listens=[("", 80)], udp=()) for name in params["units"].split()}
+                units = {
+                    name: Unit(name, listens=[("", 80)], udp=self.udp.get(params["node"], ()))
+                    for name in params["units"].split()
+                }
                 return asdict(Machine(units, Address(owner="02:00:00:00:00:01")))
         return super().call(method, **params)
 
@@ -152,8 +156,34 @@ def test_a_question_without_an_answer_before_the_drill_is_not_proven():
     cluster = Cluster()
     cluster.silent = dict.fromkeys(("n1", "n2", "n3"), "no answer in 5 s")
     result = cluster.drill()
-    assert result.good and result.visits[0].answered == (f"the address {IP}",)
-    assert "even before the drill" in result.unproven[0] and "No port" in result.unproven[1]
+    assert (result.good, result.proof, result.failures) == (False, "untested", [])
+    assert set(outcomes(result).values()) == {"untested"} and not any("has served" in each for each in result.done)
+    assert "even before the drill" in result.unproven[0] and "TCP port 80" in result.untested[0]
+
+
+def test_a_udp_service_is_proven_only_by_a_command():
+    cluster = Cluster()
+    cluster.udp = {node: [(IP, 67)] for node in ("n1", "n2", "n3")}
+    assert "cannot prove shop" in plan.plan(cluster, "shop").warnings[0]
+    assert cluster.drill().proof == "untested" and not cluster.findings()
+    checked = Cluster(f"primitive lease ocf:vigil:ServiceCheck params check='ask {IP}'\n{SHOP.rstrip()} lease")
+    checked.udp = cluster.udp
+    result = checked.drill()
+    assert result.good and f"n1 got an answer from tcp://{IP}:80, the check `ask {IP}`" in result.done[0]
+
+
+@pytest.mark.parametrize("sockets", [[], [("192.0.2.2", 67)]])
+def test_a_spare_that_does_not_open_a_udp_port_at_the_address_fails(sockets):
+    cluster = Cluster()
+    cluster.udp = {"n1": [(IP, 67)], "n2": sockets}
+    result = cluster.drill()
+    assert result.proof == "failed" and "does not serve DHCP" in result.failures[0] and result.place == "n1"
+
+
+@pytest.mark.parametrize("text", ["ocf:vigil:Dummy", f"ocf:heartbeat:IPaddr2 params ip={IP}"])
+def test_what_has_no_clients_passes_without_a_claim_about_them(text):
+    result = Cluster(f"primitive shop {text}").drill()
+    assert result.good and result.done[0] == "shop has run on n2. It has no clients that Vigil could ask."
 
 
 def test_a_failure_that_bars_the_way_back_is_quoted():

@@ -9,54 +9,65 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from agents.services.units import dns_query
-from agents.services.units.facts import Machine, Unit
+from agents.services.units.facts import DNS_CHECK, Unit
+from crm.health.proof import Evidence
 from crm.workflows.protect import ports
-from crm.workflows.protect.nodes import Survey
 
 IP = "192.0.2.9"
+DIG = f"dig @{IP} shop.example | grep -q NOERROR"
 
 
-def proof(udp, sender=None, ip=IP, of_asker=()):
+def proof(udp, tcp=(), checks=(), ip=IP, answers=None, **options):
+    """`answers`: all that n2 may be asked, with what it says."""
+
     class Asker:
         def call(self, _method, /, **parameters):
-            assert sender is not None and (parameters["node"], parameters["ip"]) == ("n2", ip)
-            return {parameters["checks"]: sender}
+            assert parameters["node"] == "n2"
+            return {parameters["checks"]: (answers or {})[parameters["checks"]]}
 
-    machines = {node: Machine({"a": Unit("a", udp=each)}) for node, each in (("n1", udp), ("n2", of_asker))}
-    return ports.by_udp(Asker(), ip, Survey(machines), "n1", "n2")
+    evidence = ports.with_sockets(Evidence("a", "n1", (ip,), checks=checks), [Unit("a", listens=tcp, udp=udp)])
+    return ports.judged(*ports.ask(Asker(), evidence, "n2", **options))
 
 
 @pytest.mark.parametrize(
-    ("ip", "sender", "lines"),
+    ("ip", "sender", "grade"),
     [
-        (IP, IP, (1, 0, 0)),
-        ("2001:db8::9", "2001:db8:0::9", (1, 0, 0)),
-        (IP, "192.0.2.1", (0, 2, 0)),
-        (IP, "", (0, 0, 1)),
+        (IP, IP, "untested"),
+        ("2001:db8::9", "2001:db8:0::9", "untested"),
+        (IP, "192.0.2.1", "failed"),
+        (IP, "", "untested"),
     ],
 )
-def test_only_an_answer_from_the_address_proves_a_name_server(ip, sender, lines):
-    report = proof([("", 53)], sender, ip)
-    assert (len(report.done), len(report.failures), len(report.remaining)) == lines
+def test_the_own_query_only_finds_a_name_server_that_answers_from_another_address(ip, sender, grade):
+    report = proof([("", 53)], ip=ip, answers={DNS_CHECK: sender})
+    assert report.proof == grade and bool(report.failures) == (grade == "failed")
 
 
-def test_other_udp_ports_are_named_unless_they_are_on_loopback():
-    sockets = [("127.0.0.1", 53), ("::1", 323), ("", 137), (IP, 137), ("", 1194), ("192.0.2.1", 123)]
-    bound, anywhere, elsewhere = proof(sockets).remaining
-    assert bound == "Not tested: UDP port 137." and "UDP port 1194, on all addresses" in anywhere
-    assert "UDP port 123 only on other addresses" in elsewhere
-    assert "1007 and 92 more" in proof([(IP, port) for port in range(1000, 1100)]).remaining[0]
-    assert not proof([]).remaining
+def test_a_command_that_names_the_address_has_to_pass_on_another_node():
+    assert proof([("", 53)], checks=(DIG,), answers={DNS_CHECK: IP, DIG: ""}).proof == "proven"
+    report = proof([("", 53)], checks=(DIG,), answers={DNS_CHECK: IP, DIG: "exit code 1"})
+    assert (report.proof, report.failures) == ("untested", ()) and "exit code 1" in report.remaining[0]
+
+
+@pytest.mark.parametrize("command", ["ask localhost", f"ask {IP}0", f"ask 1{IP}", f"ask {IP}.example"])
+def test_any_other_command_runs_only_on_the_node_of_the_service(command):
+    report = proof([(IP, 67)], checks=(command,))
+    assert (report.proof, report.done) == ("proven", (f"n1 passes the check `{command}`.",))
+
+
+def test_a_control_port_on_localhost_is_neither_asked_nor_a_proof():
+    report = proof([(IP, 67)], [("127.0.0.1", 8000)], ("http://localhost:8000/",))
+    assert (report.proof, report.failures) == ("untested", ())
+
+
+def test_a_service_that_has_not_opened_the_new_address_fails_despite_its_control_port():
+    report = proof([("192.0.2.1", 67)], [("", 8000)], answers={f"tcp://{IP}:8000": ""})
+    assert report.proof == "failed" and report.failures[-1].endswith("crm resource restart a")
 
 
 def test_an_older_node_is_not_asked_and_proves_nothing():
-    assert "UDP was not tested" in proof(None).remaining[0]
-    assert "Not tested: UDP port 53" in proof([("", 53)], of_asker=None).remaining[0]
-
-
-def test_tcp_ports_without_a_check_are_named():
-    listens = [("", 80), ("", 993), (IP, 995), ("127.0.0.1", 9000)]
-    assert list(ports.untested_tcp(IP, listens, [f"http://{IP}/"])) == ["Not tested: TCP ports 993, 995."]
+    assert proof(None, [("", 80)], answers={f"tcp://{IP}:80": ""}).proof == "untested"
+    assert proof([("", 53)], knows_dns=False).proof == "untested"
 
 
 @pytest.mark.parametrize("source", ["127.0.0.1", "127.0.0.2"])
