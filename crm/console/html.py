@@ -69,7 +69,7 @@ class Html:
             auto_reload=False,
         )
         self._environment.filters.update(
-            clock=clock, date=date, code=code, doing=doing, span=span, state=state, size=size_text
+            clock=clock, date=date, code=code, doing=doing, span=span, state=state, size=size_text, typed=typed
         )
         self._environment.globals.update(
             Health=Health,
@@ -117,6 +117,12 @@ def code(text: str) -> Markup:
         Markup("<code>{}</code>").format(each) if place % 2 else escape(each) for place, each in enumerate(pieces)
     )
     return Markup("").join(marked)
+
+
+def typed(text: str) -> Markup:
+    """Return a sentence like `code`. The command after a colon and two blanks is code, too."""
+    words, _, command = text.partition(":  ")
+    return code(words) + Markup(": <code>{}</code>").format(command) if command else code(text)
 
 
 def state(word: str) -> str:

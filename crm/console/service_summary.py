@@ -1,19 +1,23 @@
 """Answers the three questions about a service: are clients served, would a failover work, what would a crash lose?
 
 Theory of operation. The answers judge nothing anew. They select the findings of the health by their impact, and add the
-states of the standbys and a rehearsal. An answer is good only if nothing speaks against it. This module has no I/O.
+states of the standbys and a rehearsal. An answer is good only if nothing speaks against it, and `crm.health.proof`
+calls the service proven. This module has no I/O.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
 
 from agents.checks.check import Topic
 from crm.admin.verbs.replicas.replication import Progress
 from crm.forecast.rehearsal.outcome import Effect
 from crm.health.codes import Code
+from crm.health.proof import Evidence, Grade, Proof, judge
 from crm.health.row import Health, Impact, Level
 from crm.health.status.model import State
 from crm.health.status.services import essentials, everything, health, leaves, pieces, services
@@ -27,6 +31,7 @@ if TYPE_CHECKING:
 
 MAX_REASONS: Final = 3
 """An answer has so many reasons. The list of findings has all."""
+NOT_TESTED: Final = "Not tested"
 _NOT_SERVING: Final = {Health.DOWN: "No", Health.BUSY: "Not at the moment", Health.OFF: "No, it is stopped on purpose"}
 _LOSSES: Final = {
     Progress.CURRENT: (Health.GOOD, "No write that it has flushed"),
@@ -46,7 +51,10 @@ class Answer:
     reasons: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+_HIDDEN: Final = Answer(Health.UNKNOWN, "Not known", ("You may read only a part of the cluster's status.",))
+
+
+@dataclass(frozen=True)
 class Service:
     """A service in a status. `needs`: the services that it needs. A database among them has some of its data."""
 
@@ -59,6 +67,23 @@ class Service:
     """What keeps a spare from starting it, and has no finding because of `accepted-conditions`."""
     unobserved: str = ""
     """Why it is not known yet whether data would stay behind."""
+    evidence: Evidence | None = None
+    """Without the answers and the findings, which the status has."""
+
+    @cached_property
+    def asked(self) -> list[Checked]:
+        """The nodes that get an answer. A lone address beside it may be a service of its own."""
+        own, ips = names_in([self.whole]), self.evidence.ips if self.evidence else ()
+        met = (each for each in self.status.checks if each.kind == Topic.CLIENT and each.state == "met")
+        return [each for each in met if each.subject in own or any(urlsplit(u).hostname in ips for u in each.answered)]
+
+    @cached_property
+    def proof(self) -> Proof:
+        # An acceptance declares data dispensable.
+        left = tuple(each.cause for each in self.findings if each.code is Code.STATE_LEFT_BEHIND and not each.accepted)
+        if self.evidence is None:
+            return Proof(left=left)
+        return judge(replace(self.evidence, answered=tuple(u for each in self.asked for u in each.answered), left=left))
 
     @property
     def places(self) -> list[str]:
@@ -74,7 +99,7 @@ class Service:
         own = names_in([self.whole])
         return [each for each in self.status.checks if each.subject in own]
 
-    @property
+    @cached_property
     def findings(self) -> list[Finding]:
         """Its own, those of its needs, and those of nodes and fencing that cost any service something."""
         own, of_services = names_in([self.whole, *self.needs]), names_in(services(self.status))
@@ -112,9 +137,8 @@ def names_in(reads: Sequence[ResourceStatus]) -> set[str]:
 def answers(service: Service, deaths: Sequence[Result] | None) -> tuple[Answer, Answer, Answer]:
     """`deaths`: the rehearsed death of each node on which it depends; None without a rehearsal."""
     if service.is_hidden:
-        hidden = Answer(Health.UNKNOWN, "Not known", ("You may read only a part of the cluster's status.",))
-        return hidden, hidden, hidden
-    return _clients(service), _failover(service, deaths), _loss(service)
+        return _HIDDEN, _HIDDEN, _HIDDEN
+    return _clients(service), failover(service, deaths), _loss(service)
 
 
 def _clients(service: Service) -> Answer:
@@ -125,15 +149,22 @@ def _clients(service: Service) -> Answer:
         return problems
     if any("maintenance" in each.flags for each in everything([service.whole])):
         return Answer(Health.UNKNOWN, "Not known", ("The cluster does not watch it during its maintenance.",))
-    runs = f"It runs on {listed(service.places)}"
-    asked = [each for each in service.checks if each.kind == Topic.CLIENT and each.state == "met"]
-    if not asked:
-        return Answer(Health.OFF, runs, ("No other node has a current answer from an address of it.",))
-    answers = (f"{each.node} gets an answer from {listed(each.answered)}." for each in asked[:MAX_REASONS])
-    return Answer(Health.GOOD, "Yes", (f"{runs}.", *answers))
+    runs, proof = f"It runs on {listed(service.places)}", service.proof
+    if proof.clients is Grade.FAILED:
+        return Answer(Health.WARNING, "Not at its address", proof.failures)
+    tested = [f"{each.node} gets an answer from {listed(each.answered)}." for each in service.asked[:MAX_REASONS]]
+    tested += [f"It passes {listed(proof.passed)}."] if proof.passed else []
+    if proof.clients is Grade.UNTESTED:
+        return Answer(Health.UNKNOWN, NOT_TESTED, (f"{runs}.", *tested, *proof.untested[:MAX_REASONS]))
+    if not tested:
+        return Answer(Health.OFF, runs, ("Only its monitors judge it.",))
+    return Answer(Health.GOOD, "Yes", (f"{runs}.", *tested))
 
 
-def _failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
+def failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
+    """`deaths`: as for `answers`."""
+    if service.is_hidden:
+        return _HIDDEN
     if health(service.whole) in _NOT_SERVING:
         return Answer(Health.OFF, "It does not serve now")
     problems = service.problems(Impact.FAILOVER, "Not for certain")
@@ -141,24 +172,25 @@ def _failover(service: Service, deaths: Sequence[Result] | None) -> Answer:
     if fatal := next((each for each in deaths or () if tops.intersection(each.down())), None):
         head = f"If {fatal.faults[0].what} dies, it stays down."
         return Answer(Health.WARNING, "No", (head, *(problems.reasons if problems else _why_down(fatal, tops))))
-    if left := _left_behind(service):
-        return Answer(Health.WARNING, "Not with all its data", tuple(left[:MAX_REASONS]))
+    if left := service.proof.left:
+        return Answer(Health.WARNING, "Not with all its data", left[:MAX_REASONS])
     behind = (each for each in service.status.standbys if each.resource in tops and each.endangers)
     if problems and problems.health is Health.WARNING:
         return problems
-    if doubts := (*service.barring, *(f"{each.node} {each.text}." for each in behind)):
+    if doubts := (*service.barring, *service.proof.failures, *(f"{each.node} {each.text}." for each in behind)):
         return Answer(Health.WARNING, "Not for certain", doubts[:MAX_REASONS])
     if problems:
         return problems
+    return _without_faults(service, deaths)
+
+
+def _without_faults(service: Service, deaths: Sequence[Result] | None) -> Answer:
     if unknown := _unknown(service, deaths):
         return Answer(Health.UNKNOWN, "Not known", (unknown,))
-    survives = f"It survives the death of {' or '.join(service.places)} in a rehearsal. Only a drill proves more."
-    return Answer(Health.GOOD, "Yes, as far as the checks show", (survives,))
-
-
-def _left_behind(service: Service) -> list[str]:
-    """Return the causes of the findings about data that stay. An acceptance declares such data dispensable."""
-    return [each.cause for each in service.findings if each.code is Code.STATE_LEFT_BEHIND and not each.accepted]
+    survives = f"It survives the death of {' or '.join(service.places)} in a rehearsal."
+    if service.proof.failover is not Grade.PROVEN:
+        return Answer(Health.UNKNOWN, NOT_TESTED, (survives, "But nothing shows whether it would serve its clients."))
+    return Answer(Health.GOOD, "Yes, as far as the checks show", (f"{survives} Only a drill proves more.",))
 
 
 def _why_down(result: Result, tops: Collection[str]) -> list[str]:
@@ -170,7 +202,9 @@ def _why_down(result: Result, tops: Collection[str]) -> list[str]:
 
 def _unknown(service: Service, deaths: Sequence[Result] | None) -> str:
     if not deaths:
-        return "This page has not rehearsed it. “What if?” does."
+        return (
+            "The cluster is at work." if service.status.activity else "This page has not rehearsed it. “What if?” does."
+        )
     if not service.is_checked:
         return "The checks of the spares are switched off (spare-check-interval=0)."
     if unchecked := list(dict.fromkeys(each.node for each in service.checks if not each.has_result)):

@@ -1,21 +1,18 @@
-"""Build the table of the overview: resources in rows, nodes in columns."""
+"""Builds the table of the overview: one row for each service, and below it the rows of its parts."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
+from crm.health.finding import Finding
 from crm.health.status.headline import FENCING, Health, health, leaves
 from crm.health.status.model import ON_LOST_NODE, ClusterStatus, NodeStatus, ResourceStatus, State
-from crm.health.status.services import pieces, wholes
+from crm.health.status.services import owners, pieces, wholes
 from crm.policy.values import name_key
 
-MANY_NODES: Final = 8
-"""Number of nodes above which columns are narrow. Their cells show a symbol without a word."""
-MANY_ROWS: Final = 60
-"""Number of resources above which groups and clones are folded at first."""
 MAX_REMEMBERED: Final = 1500
 """Number of services whose rows are kept for the next update, in which most are the same."""
 WORDS: Final = {State.MIXED: "", State.FAILED: "Failed"}
@@ -32,16 +29,6 @@ _ALIVE: Final = frozenset(("online", "standby", "maintenance"))
 
 
 @dataclass(frozen=True, slots=True)
-class Cell:
-    """A cell that covers `span` columns. `text` is empty if nothing runs there."""
-
-    span: int
-    node: str = ""
-    text: str = ""
-    look: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class Row:
     """A row of the grid: a resource, or a part of one."""
 
@@ -53,7 +40,6 @@ class Row:
     health: Health
     text: str
     notes: tuple[str, ...]
-    cells: tuple[Cell, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,47 +53,54 @@ class Service:
     rows: tuple[Row, ...]
     health: Health
     search: str
-    folded: bool
 
 
 def columns(status: ClusterStatus) -> tuple[NodeStatus, ...]:
-    """Return the nodes in the order of their columns."""
+    """Return the nodes in the order in which pages list them."""
     return tuple(sorted(status.nodes, key=lambda node: (node.kind not in ("", "member"), name_key(node.name))))
 
 
 def grid(status: ClusterStatus) -> tuple[list[Service], list[Service]]:
     """Return the services and the fence devices for the grid."""
-    nodes = tuple(node.name for node in columns(status))
-    many = sum(len(leaves(read)) for read in status.resources) > MANY_ROWS
     services: list[Service] = []
     fencing: list[Service] = []
     for number, read in enumerate(wholes(status.resources)):
-        found = _service(f"s{number}", read, nodes, many=many)
+        found = _service(f"s{number}", read)
         (fencing if all(leaf.agent.startswith(FENCING) for leaf in leaves(read)) else services).append(found)
     return services, fencing
 
 
+def findings_by_service(status: ClusterStatus) -> dict[str, list[Finding]]:
+    """Return the findings about each service and its parts, the worst first, and one for each cause."""
+    owner, found = owners(status), dict[str, dict[str, Finding]]()
+    for each in status.verdict.findings:
+        for name in {owner[one] for one in (each.subject, each.item) if one in owner}:
+            found.setdefault(name, {}).setdefault(each.cause, each)
+    return {name: list(own.values()) for name, own in found.items()}
+
+
 @lru_cache(MAX_REMEMBERED)
-def _service(key: str, read: ResourceStatus, nodes: tuple[str, ...], *, many: bool) -> Service:
-    rows = (*_rows(read, nodes, 0), *(row for part in pieces(read)[1:] for row in _rows(part, nodes, 1)))
-    words = (word for row in rows for word in (row.name, row.agent, *(cell.node for cell in row.cells)))
-    how = health(read)
-    folded = bool(read.children) and (many or (how is Health.GOOD and len(rows) > MANY_NODES))
-    return Service(key, rows, how, " ".join(dict.fromkeys(words)).lower(), folded)
+def _service(key: str, read: ResourceStatus) -> Service:
+    rows = (*_rows(read, 0), *(row for part in pieces(read)[1:] for row in _rows(part, 1)))
+    nodes = (
+        node for part in pieces(read) for leaf in leaves(part) if leaf.state is not State.STOPPED for node in leaf.nodes
+    )
+    words = (*(word for row in rows for word in (row.name, row.agent)), *nodes)
+    return Service(key, rows, health(read), " ".join(dict.fromkeys(words)).lower())
 
 
-def _rows(read: ResourceStatus, nodes: Sequence[str], depth: int, *, off: bool = False) -> Iterator[Row]:
+def _rows(read: ResourceStatus, depth: int, *, off: bool = False) -> Iterator[Row]:
     """Yield the rows of a resource and its parts. `off`: it is part of a resource that was stopped on purpose."""
     name = read.id
     kind = "" if read.kind in ("primitive", "instances", "replica") else read.kind
     shown = tuple(dict.fromkeys(FLAGS.get(flag, flag) for flag in read.flags if flag not in ORDINARY))
     off = (off or "disabled" in read.flags) and all(leaf.state is State.STOPPED for leaf in leaves(read))
     how, text = (Health.OFF, "Stopped on purpose") if off else (health(read), describe(read))
-    yield Row(read.id, name, kind, read.agent, depth, how, text, shown, tuple(_cells(read, nodes)))
+    yield Row(read.id, name, kind, read.agent, depth, how, text, shown)
     if read.kind == "clone" and all(child.kind == "instances" for child in read.children):
         return  # its own row says where the instances are
     for child in read.children:
-        yield from _rows(child, nodes, depth + 1, off=off)
+        yield from _rows(child, depth + 1, off=off)
 
 
 def describe(read: ResourceStatus) -> str:
@@ -160,41 +153,6 @@ def _places(nodes: list[str]) -> str:
         if len(nodes) < 4
         else f" on {len(nodes)} nodes"
     )
-
-
-def _cells(read: ResourceStatus, nodes: Sequence[str]) -> Iterator[Cell]:
-    """Yield a cell for each node with content, and one for each gap between them."""
-    found: dict[str, State] = {}
-    lost = {node for leaf in leaves(read) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
-    for leaf in leaves(read):
-        for node in leaf.nodes if leaf.state is not State.STOPPED else ():
-            worst = found.get(node)
-            found[node] = leaf.state if worst is None or leaf.state not in _RUNNING else worst
-    gap = 0
-    for node in nodes:
-        if node not in found:
-            gap += 1
-            continue
-        if gap:
-            yield Cell(gap)
-            gap = 0
-        state = found[node]
-        if state in _RUNNING and _culprit(read) is not None:
-            yield Cell(1, node, "Incomplete", "down")
-            continue
-        if node in lost:
-            yield Cell(1, node, "Unknown", "down")
-            continue
-        yield Cell(1, node, WORDS.get(state, state.value), look(state))
-    if gap:
-        yield Cell(gap)
-
-
-def look(state: State) -> str:
-    """Return the name of the style for the state of a resource."""
-    if state in _RUNNING:
-        return "promoted" if state is State.PROMOTED else "good"
-    return "down" if state in (State.FAILED, State.WAITING) else "busy"
 
 
 def node_look(node: NodeStatus) -> str:

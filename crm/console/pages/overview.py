@@ -11,21 +11,25 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.commands.nodes import Online
 from crm.admin.commands.resources import start
 from crm.admin.verbs import quorum
+from crm.admin.verbs.target import read
+from crm.console.assessor import Assessor, Deaths, among, is_small
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
+from crm.console.service_summary import Answer, failover
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Step
 from crm.health.row import Health
 from crm.health.status.headline import Headline
 from crm.health.status.services import FENCING, MAX_NAMED, everything, health, leaves
+from crm.health.status.services import services as all_services
 from crm.health.status.standby import AFTER_A_FAILURE
 from crm.health.status.updating import DOING
 from crm.health.status.verdict import judge
 from crm.policy.reasons.words import listed
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from crm.admin.verbs.target import Target
     from crm.console.html import Html
@@ -45,8 +49,11 @@ MAX_WORDS: Final = 12
 """Maximum number of words in a reason that is stressed as a whole."""
 MAX_STOPPED: Final = 3
 """Maximum number of stopped resources with a button on the overview. Others have it on their own page."""
-MAX_FINDINGS: Final = 12
+MAX_FINDINGS: Final = 50
 """Maximum number of findings below the headline. The others are counted."""
+MAX_UNFOLDED: Final = 2
+"""So many of them show at once, if they are no notices. More would push the services off the screen."""
+_ON_ITS_PAGE: Final = Answer(Health.OFF, "See its page")
 _TIE_BREAKERS: Final = {"ping": "Ping node", "qdisk": "Quorum disk", "arbiter": "Arbiter"}
 
 
@@ -148,29 +155,34 @@ def ordered(steps: Sequence[str]) -> bool:
 
 
 @lru_cache(grid.MAX_REMEMBERED)
-def _rendered(html: Html, service: grid.Service, addresses: tuple[str, ...] = (), *, narrow: bool) -> str:
-    return str(html.parts("overview.parts.html").service(service, narrow, addresses))
+def _rendered(
+    html: Html,
+    service: grid.Service,
+    addresses: tuple[str, ...],
+    findings: tuple[Finding, ...],
+    failover: Answer | None,
+) -> str:
+    return str(html.parts("overview.parts.html").service(service, addresses, findings, failover))
 
 
 class Overview:
-    """The start page: a sentence about the state, proposals, and the grid of services and nodes."""
+    """The start page: a sentence about the state, proposals, and a row for each service."""
 
     address = "/"
 
     def __init__(self, html: Html) -> None:
         self._html = html
+        self._deaths = Deaths()
 
     def parts(self, snapshot: Snapshot, target: Target) -> Parts:
         status = snapshot.status
         services, fencing = grid.grid(status)
-        nodes = grid.columns(status)
         view = self._html.parts("overview.parts.html")
         daily = self._html.parts("daily.parts.html")
         head, may = snapshot.headline, Rights(snapshot, target)
         if head.health is Health.GOOD and services and all(each.health is Health.OFF for each in services):
             head = replace(head, health=Health.OFF)  # all services are stopped on purpose
         fenced = lately(status) if head.health is Health.GOOD else ()
-        narrow = len(nodes) > grid.MANY_NODES
         findings = further(status, head)
         reasons = [each for each in findings if each.code is Code.LAST_CHANGE]
         findings = [each for each in findings if each.code is not Code.LAST_CHANGE]
@@ -178,7 +190,7 @@ class Overview:
             "headline": view.headline(
                 head, status, may, fenced, ordered(head.steps), explained(head.reason, *head.steps), gist(head.reason)
             ),
-            "notices": view.notices(findings, MAX_FINDINGS, head, may, out_of_service(status)),
+            "notices": view.notices(findings, MAX_UNFOLDED, MAX_FINDINGS, head, may, out_of_service(status)),
             "start": view.start(not services and may.add("primitive", "resources")),
             "update": daily.update(status.update, DOING),
             "holds": daily.holds(holds.in_effect(snapshot, target), may),
@@ -187,17 +199,36 @@ class Overview:
             "reasons": view.reasons(reasons),
             "tie-breaker": view.tie_breaker(tie_breaker(target)),
             "tickets": view.tickets(snapshot.tickets),
-            "nodes": view.nodes(nodes, narrow),
-            "columns": view.columns(nodes, narrow),
+            "nodes": view.nodes(grid.columns(status)),
         }
-        found |= {
-            each.key: _rendered(self._html, each, snapshot.addresses.get(each.rows[0].id, ()), narrow=narrow)
-            for each in services
-        }
+        own, failovers = grid.findings_by_service(status), self._failovers(status, target)
+
+        def rows(group: Sequence[grid.Service]) -> Iterator[tuple[str, str]]:
+            for each in group:
+                name = each.rows[0].id
+                told = snapshot.addresses.get(name, ()), tuple(own.get(name, ())), failovers.get(name)
+                yield each.key, _rendered(self._html, each, *told)
+
+        found |= rows(services)
         if fencing:
-            found["fencing"] = view.heading("Fence devices: they switch off a node that is lost", len(nodes) + 2)
-            found |= {each.key: _rendered(self._html, each, narrow=narrow) for each in fencing}
+            found["fencing"] = view.heading("Fence devices: they switch off a node that is lost")
+            found |= rows(fencing)
         return {name: str(text) for name, text in found.items()}
+
+    def _failovers(self, status: ClusterStatus, target: Target) -> dict[str, Answer]:
+        """Return whether a failover would work, as the page of each service answers it."""
+        names = [each.id for each in all_services(status)]
+        try:
+            if not (names and is_small(status)):
+                return dict.fromkeys(names, _ON_ITS_PAGE)
+            about = target.call("status")
+            assessor = Assessor(status, cib := read(target), about)
+        except ApiError:  # The rest of the page is still true.
+            return dict.fromkeys(names, _ON_ITS_PAGE)
+        known = {name: assessor.service(name) for name in names}
+        nodes = {name: assessor.relied_on(each) for name, each in known.items()}
+        deaths = self._deaths.of(target, status, cib, sorted({node for each in nodes.values() for node in each}))
+        return {name: failover(each, among(deaths, nodes[name])) for name, each in known.items()}
 
     def body(self, parts: Parts) -> str:
         rows = [text for text in parts.values() if text.startswith("<tbody")]

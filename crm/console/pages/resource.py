@@ -15,6 +15,7 @@ from crm.admin.verbs.replicas import kept_files
 from crm.admin.verbs.resources import Record, history, state_in
 from crm.admin.verbs.target import read as whole
 from crm.console import history_pages, plain_events
+from crm.console.assessor import Deaths
 from crm.console.changes import Change, Changes
 from crm.console.event_groups import TOGETHER_MS
 from crm.console.pages import grid, holds, lookup, parameters, service
@@ -27,7 +28,7 @@ from crm.forecast.why.answer import answer as why
 from crm.health.status.headline import Health, health, leaves
 from crm.health.status.model import State
 from crm.health.status.outages import cause_of, failures_of
-from crm.health.status.services import pieces
+from crm.health.status.services import pieces, services
 from crm.health.status.steps import without_cleanup
 from crm.health.status.words import once
 from crm.policy.model import ClusterState, Primitive
@@ -118,6 +119,7 @@ class ResourcePage:
     def __init__(self, html: Html, name: str) -> None:
         self._html = html
         self._name = name
+        self._deaths = Deaths()
         self.address = f"/resource/{quote(name, safe='')}"
 
     def parts(self, snapshot: Snapshot, target: Target) -> Parts:
@@ -147,9 +149,9 @@ class ResourcePage:
         mirror = kept_files.mirror(state, top.id)
         named = head.about == top.id and health(read) is Health.DOWN
         cause = head.reason if named else "" if explained.facts else read.reason
-        whole_service = service.find(status, cib, self._name)
+        whole_service = any(each.id == self._name for each in services(status))
         how, first = (
-            service.parts(self._html, whole_service, snapshot, target, cib, may)
+            service.parts(self._html, self._name, snapshot, target, cib, may, self._deaths)
             if whole_service
             else (health(read), {})
         )

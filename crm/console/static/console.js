@@ -2,7 +2,7 @@
 "use strict";
 
 const main = document.getElementById("main");
-const chosen = JSON.parse(sessionStorage.getItem("folds") || "{}"); // what somebody has opened or closed, by service
+const chosen = Object.assign(Object.create(null), JSON.parse(sessionStorage.getItem("folds") || "{}")); // what somebody has opened or closed, by service
 
 function fragment(html) {
   const template = document.createElement("template");
@@ -13,7 +13,7 @@ function fragment(html) {
 // --- folding and filtering -------------------------------------------------------------------------------------------
 
 function nameOf(body) {
-  return body.querySelector("th span, th a")?.textContent ?? body.id;
+  return body.querySelector("th a")?.textContent ?? body.id;
 }
 
 function prepare(root) {

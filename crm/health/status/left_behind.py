@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from agents.checks.check import Topic
@@ -16,7 +17,7 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.cib.records import acceptances
 from crm.cib.settings import Reader
-from crm.health.checks.results import Results
+from crm.health.checks.results import Found, Results
 from crm.health.status import conditions
 from crm.policy.model import ClusterState, Primitive
 
@@ -40,18 +41,25 @@ class Left:
 
 
 class Writes:
-    """`about`: the answer of the API's `status`. `names`: the primitives in question."""
+    """`about`: the answer of the API's `status`. `names`: the primitives in question. `results`: if already read."""
 
-    def __init__(self, state: ClusterState, about: Mapping[str, Any], names: Collection[str]) -> None:
-        results, accepted = Results(state, about), acceptances.read(state.cib, state.now)
+    def __init__(
+        self, state: ClusterState, about: Mapping[str, Any], names: Collection[str], results: Results | None = None
+    ) -> None:
+        self._state = state
+        self._all = results = results or Results(state, about)
         self._units = units_among(state, names)
         self._enough_s = min((Reader.agreed(state.cib).option("spare-check-interval").ms or 0) // 1000, ENOUGH_S)
         self.results = {
             each: results.of(each) for each in results.checks if each.kind == Topic.UNIT and each.subject in self._units
         }
-        self._found = [
+
+    @cached_property
+    def _found(self) -> list[tuple[Found, bool]]:
+        accepted = acceptances.read(self._state.cib, self._state.now)
+        return [
             (each, each.is_accepted or conditions.of_resource(each).id in accepted)
-            for each in (results.with_accepted() if self.results else ())
+            for each in (self._all.with_accepted() if self.results else ())
             if each.check.subject in self._units and each.obstacle.code in (*_STAY, Unmet.UNOBSERVED)
         ]
 

@@ -94,8 +94,7 @@ def test_a_group_says_which_part_is_missing(states: tuple[State, ...], text: str
     assert grid.describe(read) == text
     cluster = status(read)
     (service,), _ = grid.grid(cluster)
-    looks = [cell.look for cell in service.rows[0].cells if cell.node]
-    assert looks == (["good"] if text.startswith("Started") else ["down"] if "Incomplete" in text else [])
+    assert service.rows[0].text == text and (service.health == "good") == text.startswith("Started")
 
 
 def status(*resources: ResourceStatus) -> ClusterStatus:
@@ -105,8 +104,8 @@ def status(*resources: ResourceStatus) -> ClusterStatus:
 
 def test_the_overview_says_what_standby_means() -> None:
     shown = Overview(Html()).parts(Snapshot(status(group(State.STARTED))), DocumentTarget(None, check=False))
-    assert "standby: not used" in shown["columns"]
-    assert "DC" not in shown["columns"]
+    assert "standby: not used" in shown["nodes"]
+    assert "DC" not in shown["nodes"]
 
 
 def test_a_node_out_of_service_is_named_even_if_all_services_run() -> None:

@@ -12,7 +12,7 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.replication import Progress, Standby
 from crm.cib import xml
 from crm.console import service_summary
-from crm.console.pages import service as page
+from crm.console.assessor import Assessor
 from crm.forecast.rehearsal import assumed
 from crm.forecast.rehearsal.inputs import of_file
 from crm.forecast.rehearsal.run import rehearse
@@ -40,17 +40,33 @@ order needed Mandatory: dbs:promote shop:start
 ANSWERED = Checked("n2", "client", "ip", 3, "met", ("tcp://192.0.2.9:80",))
 
 
-def answers(more="", findings=(), rehearsed=True, unobserved="", **fields):
+def row(kind, subject, **more):
+    return {
+        "kind": kind,
+        "subject": subject,
+        "checked": True,
+        "age_s": 1,
+        "limit_s": 9,
+        "obstacles": [],
+        "answered": [],
+        **more,
+    }
+
+
+def answers(more="", findings=(), rehearsed=True, unobserved="", udp=(), site=SITE, **fields):
+    fields.setdefault("checks", (ANSWERED,))
+    about = {"conditions": {"n1": [row("unit", "app", listens=[("", 80)], udp=udp)]}}
     made, now = Configuration(xml.empty()), int(time.time())
-    made.apply(parse(SITE + more), Mode.CREATE)
+    made.apply(parse(site + more), Mode.CREATE)
     assumed.all_is_well(cib := made.root)
     for node in ("n1", "n2"):
         DocumentTarget(cib).call("attribute.update", node=node, name="master-db", value="5", lifetime="reboot")
     list(forecast.rounds(cib, now, masked=False, hopeful=False))
-    shop = page.find(replace(read(cib, None, now), verdict=Verdict.of(findings), **fields), cib, "shop")
+    assessor = Assessor(replace(read(cib, None, now), verdict=Verdict.of(findings), **fields), cib, about)
+    shop = assessor.service("shop")
     results = rehearse(of_file(deepcopy(cib))).results if rehearsed else ()
     deaths = [
-        each for each in results if each.faults[0].kind == "node" and each.faults[0].what in page.relied_on(shop, cib)
+        each for each in results if each.faults[0].kind == "node" and each.faults[0].what in assessor.relied_on(shop)
     ]
     return service_summary.answers(replace(shop, unobserved=unobserved), deaths)
 
@@ -60,10 +76,22 @@ def warning(code, subject):
 
 
 def test_clients_count_as_served_only_after_an_answer():
-    assert answers()[0].text == "It runs on n1"
+    assert [each.text for each in answers(checks=())[:2]] == ["Not tested"] * 2
     assert answers(checks=(ANSWERED,))[0].text == "Yes"
     assert answers(checks=(replace(ANSWERED, state="unknown"),))[0].health != "good"
     assert answers(findings=[warning(Code.MAINTENANCE_PAGE, "app")], checks=(ANSWERED,))[0].reasons == ("The cause.",)
+
+
+def test_a_control_port_is_not_dhcp():
+    clients, failover, _ = answers(udp=[("192.0.2.9", 67)])
+    assert (clients.text, failover.text) == ("Not tested", "Not tested") and "DHCP client" in clients.reasons[-1]
+    clients, failover, _ = answers(udp=[("192.0.2.1", 67)])
+    assert (clients.text, failover.text) == ("Not at its address", "Not for certain")
+    assert answers(udp=None)[0].text == "Not tested"
+    checked = SITE.replace(
+        "group shop ip app", "primitive lease ocf:vigil:ServiceCheck params check=ask\ngroup shop ip app lease"
+    )
+    assert [each.health for each in answers(udp=[("192.0.2.9", 67)], site=checked)[:2]] == ["good"] * 2
 
 
 @pytest.mark.parametrize(
