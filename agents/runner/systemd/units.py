@@ -537,7 +537,9 @@ def _after_stop(
 def _failure(properties: Mapping[str, str]) -> str:
     """Return how a unit failed; "" if it did not."""
     has_failed = properties.get("ActiveState") == "failed"
-    return f"the unit failed: {properties.get('Result', 'unknown')}" if has_failed else ""
+    result = properties.get("Result", "unknown")
+    meaning = " (it took longer than its unit file allows)" if result == "timeout" else ""
+    return f"the unit failed: {result}{meaning}" if has_failed else ""
 
 
 def _survivors(properties: Mapping[str, str]) -> list[str]:

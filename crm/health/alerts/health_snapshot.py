@@ -36,6 +36,8 @@ class Service:
     loss_s: int = 0
     is_connection: bool = False
     """Whether it connects a remote node. That node works on while another member takes the connection over."""
+    units: str = ""
+    """Those of its `parts` that are services of systemd, in the order of their start."""
 
     @property
     def place(self) -> str:

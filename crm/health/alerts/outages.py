@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import takewhile
 from typing import Final
 
 from crm.health.alerts.downtimes import SHORT_STALL_MS, Downtime, Downtimes, Interruption
@@ -24,6 +25,7 @@ from crm.health.availability.recorder import Onset
 from crm.health.codes import Code
 from crm.health.finding import Identity
 from crm.health.row import After
+from crm.policy.reasons.words import listed
 
 STEADY_AGAIN_MS: Final = 90_000
 """Time for which a service that keeps failing has to run. The executor may delay its check for a minute."""
@@ -86,10 +88,13 @@ def _one_by_one(found: Sequence[Interruption]) -> str:
     return f" In that time it had {len(found)} outages, of {words}."
 
 
-def _opening(service: Service, gaps: Sequence[Downtime], reason: str) -> str:
+def _opening(service: Service, gaps: Sequence[Downtime], reason: str, kept: Sequence[str]) -> str:
     because = f", because {reason.rstrip('.')}" if reason else ""
     if _is_unconfirmed(gaps) and service.state != "down":
         return f"{service.id} may be down{because}. Without fencing, it may also still run there."
+    if kept:
+        running = f"{listed(kept)} {'has' if len(kept) == 1 else 'have'} kept running"
+        return f"{service.id} is partly down{because}. {running}."
     return f"{service.id} is down{because}."
 
 
@@ -166,13 +171,20 @@ class Outages:
         if fault is not None and not (reason and idle):
             is_new = fault.crashed and service.failed_s * 1000 > fault.begin_ms - LASTING_MS
             reason = service.failure if is_new else fault.fault
-        text, remedy = _opening(service, gaps, reason), service.remedy
+        text, remedy = _opening(service, gaps, reason, self._kept(service)), service.remedy
         if self._gaps.is_unsteady(service.parts.split(), self._timers.now_ms):
             remedy = (
                 f"It keeps failing, so the next message comes when it has run for {span(STEADY_AGAIN_MS)}.\n{remedy}"
             )
         begin_ms = _onset(gaps, since_ms).worked_ms
         return replace(self._incidents.next(key, "error", text, remedy, begin_ms), parts=service.parts)
+
+    def _kept(self, service: Service) -> list[str]:
+        """Return the units before one that has crashed. They run on, and may well serve clients."""
+        gaps = {part: own for part in service.parts.split() if (own := self._gaps.of([part], self._timers.now_ms))}
+        units, faulty = service.units.split(), [part for part, own in gaps.items() if own[0].fault]
+        is_crash = bool(faulty) and all(each in units and gaps[each][0].crashed for each in faulty)
+        return list(takewhile(lambda each: each not in gaps, units)) if is_crash else []
 
     def _patience_ms(self, service: Service, gaps: list[Downtime], idle: bool) -> int:
         """Return how long a service may be down without a known fault. After a boot, agents may hold an election."""

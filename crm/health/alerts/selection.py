@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from lxml import etree
 
+from agents.runner.systemd.units import unit_name
 from crm.config import releases
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.resolution import Observer
@@ -152,7 +153,12 @@ def _service(status: ClusterStatus, service: ResourceStatus, all_off: bool, awai
         last.when if last else 0,
         awaited=waits,
         is_connection=any(node.name == service.id for node in status.nodes if node.kind),
+        units=" ".join(each.id for each in leaves(service) if each.id in parts and _is_program(each.agent)),
     )
+
+
+def _is_program(agent: str) -> bool:
+    return agent.startswith("systemd:") and unit_name(agent.removeprefix("systemd:")).endswith(".service")
 
 
 def _all_left_alone(service: ResourceStatus) -> bool:

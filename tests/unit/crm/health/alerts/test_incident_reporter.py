@@ -56,6 +56,22 @@ class Member:
         self.narrator.take(incidents.decode(other.incidents.encode()))
 
 
+@pytest.mark.parametrize(
+    ("crashed", "text"),
+    [
+        ("runner", "wiki is partly down, because it crashed. app has kept running."),
+        ("app", "wiki is down, because it crashed."),
+        ("check", "wiki is down, because it crashed."),
+    ],
+)
+def test_the_crash_of_a_later_unit_is_not_told_as_the_end_of_the_earlier_ones(crashed: str, text: str) -> None:
+    dc, wiki = Member(), Service("wiki", "down", "app check runner", units="app runner")
+    for part in wiki.parts.split():
+        dc.gaps.see(part, UP, dc.now_ms)
+    dc.gaps.see(crashed, CRASHED, dc.now_ms + 1)
+    assert dc.tells(HealthSnapshot((wiki,), idle=False), 100)[0] == text
+
+
 def test_a_short_crash_has_two_messages_and_a_new_dc_with_another_clock_adds_none() -> None:
     dc, other = Member(), Member(10**12 + 3_600_000)
     for each in (dc, other):
@@ -87,7 +103,9 @@ def test_a_service_that_keeps_crashing_does_not_flood_the_chat() -> None:
         told += dc.tells(GOOD, 60)
     assert len(told) == 5 and "is down" in told[-1]
     assert "when it has run for 90 s" in dc.incidents.current()[Identity("service-down", "shop")].remedy
-    assert dc.tells(GOOD, 60) == ["shop runs again after 27 min, on n1. In that time it had 28 outages, of 28 s in all."]
+    assert dc.tells(GOOD, 60) == [
+        "shop runs again after 27 min, on n1. In that time it had 28 outages, of 28 s in all."
+    ]
 
 
 def test_planned_work_is_told_only_if_it_seems_forgotten() -> None:
