@@ -15,6 +15,8 @@ from agents.checks.check import Topic
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.resources import state_in
 from crm.cib import addresses
+from crm.cib.records import drills
+from crm.cib.records.drills import Visited
 from crm.cib.settings import Reader
 from crm.console.service_summary import Service, names_in, places_of
 from crm.forecast.rehearsal.inputs import of_cluster
@@ -74,6 +76,17 @@ class Assessor:
     def writes(self, whole: ResourceStatus) -> Writes:
         return Writes(self._state, self._about, names_in([whole]), self._results)
 
+    def last_drills(self, name: str) -> dict[str, Visited]:
+        notes = ((each.name, each.attributes.get(drills.LAST.format(name), "")) for each in self._state.nodes)
+        return {node: found for node, note in notes if (found := Visited.parse(note))}
+
+    def timers(self, service: Service) -> Iterator[tuple[str, int, int, int]]:
+        """Yield each timer with its last and its next run, and the time at which its node has looked."""
+        own = names_in([service.whole])
+        for each in self._results.checks:
+            if each.subject in own and each.node in service.places and (runs := self._results.of(each).runs_s):
+                yield each.subject, runs[0], runs[1], self._status.now - each.age_s
+
     def relied_on(self, service: Service) -> list[str]:
         """Return the nodes whose death can end a service: its own, and those of what constraints tie to it."""
         numbers = self._related
@@ -109,6 +122,7 @@ class Assessor:
             (*seen, *ports.configured(self._settings, own)),
             knows_udp=units <= told,
             checks=tuple(check for each in own for check in each.checks),
+            protect=ports.words_for(self._settings, own),
         )
 
 

@@ -57,6 +57,13 @@ class Evidence:
     """Sentences about the questions that it had to answer, and has not."""
     left: tuple[str, ...] = ()
     """Sentences about the data that do not follow it."""
+    protect: tuple[str, ...] = ()
+    """The words that name it for `crm protect`; none if that command cannot give it a check."""
+
+    def advise_check(self, sockets: Iterable[Socket]) -> str:
+        """Return the advice of `advise_check`. The option replaces all checks, so the command repeats the URLs."""
+        kept = (word for each in self.checks if show_check(each) == each for word in ("--check", each))
+        return advise_check(self.protect and (*self.protect, *kept), next(iter(self.ips), ""), sockets)
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,13 +174,13 @@ def _untested(evidence: Evidence, reached: Sequence[Socket], untried: Sequence[S
         if ip and all(each.kind == TCP for each in sockets):
             yield f"No other node has an answer from {what} at {listed(evidence.ips)}."
         elif protocol is DNS:
-            yield f"Nothing has asked {name} for a name that it serves. Add {advise_check(name, ip, sockets)}"
+            yield f"Nothing has asked {name} for a name that it serves. Add {evidence.advise_check(sockets)}"
         else:
-            yield f"Nothing has tried {what} as a client. Add {advise_check(name, ip, sockets)}"
+            yield f"Nothing has tried {what} as a client. Add {evidence.advise_check(sockets)}"
     if untried or has_command:
         return
     if ip and not evidence.answered:
-        yield f"Nothing has asked {name} at {listed(evidence.ips)} as a client. Add {advise_check(name, ip, reached)}"
+        yield f"Nothing has asked {name} at {listed(evidence.ips)} as a client. Add {evidence.advise_check(reached)}"
     elif not evidence.knows_udp:
         yield f"{evidence.node} has not told the UDP ports of {name}."
 

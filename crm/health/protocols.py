@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -45,7 +45,7 @@ class Protocol:
 DNS: Final = Protocol("DNS", UDP, (53,), "asks for one of your names", "dig @{ip} NAME | grep -q NOERROR")
 _PROTOCOLS: Final = (
     DNS,
-    Protocol("DHCP", UDP, (67, 547), "asks as a DHCP client, such as one with dhcping or perfdhcp"),
+    Protocol("DHCP", UDP, (67, 547), "asks as a DHCP client does, for example with dhcping"),
     Protocol("the VPN", UDP, (500, 1194, 4500), "connects as a VPN client"),
     Protocol("RADIUS", UDP, (1645, 1646, 1812, 1813), "logs a test user in", "radclient -f FILE -S FILE {host} auth"),
     Protocol("TFTP", UDP, (69,), "fetches a file", "curl -fsS tftp://{host}/FILE"),
@@ -78,8 +78,11 @@ def name_ports(sockets: Iterable[Socket]) -> str:
     return " and ".join(found)
 
 
-def advise_check(service: str, ip: str, sockets: Iterable[Socket]) -> str:
-    """Return the end of a sentence: the check that fits these sockets, and the command that adds it."""
+def advise_check(protect: Sequence[str], ip: str, sockets: Iterable[Socket]) -> str:
+    """Return the end of a sentence: the check that fits these sockets, and the command that adds it.
+
+    `protect`: the words that name the service for `crm protect`; none if that command cannot change it.
+    """
     public = sorted((each for each in sockets if not each.is_local), key=lambda each: (each.kind != UDP, each.port))
     ip = ip or "127.0.0.1"
     if protocol := next((each.protocol for each in public if each.protocol), None):
@@ -89,4 +92,6 @@ def advise_check(service: str, ip: str, sockets: Iterable[Socket]) -> str:
         what, example = "a check, which is a URL or a command", "CHECK"
     else:
         what, example = "a command that ends with 0 while it works", "COMMAND"
-    return f"{what}:  {command_line(('crm', 'protect', service, '--check', example))}"
+    if not protect:
+        return f"{what}, with the agent ServiceCheck:  crm ra info ServiceCheck"
+    return f"{what}:  {command_line(('crm', 'protect', *protect, '--check', example))}"

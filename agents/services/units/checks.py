@@ -52,6 +52,7 @@ def unit(check: Check) -> Result:
     return replace(
         more,
         udp=udp,
+        runs_s=inspection.runs_of(found.name) if found.running and found.name.endswith(".timer") else (),
         obstacles=(*found.obstacles, *own, *more.obstacles),
         shared=parts | optional,
         files={path: digest for path, digest in found.files.items() if digest or path not in optional},

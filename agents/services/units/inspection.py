@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import grp
 import hashlib
+import json
 import math
 import os
 import pwd
@@ -20,7 +21,7 @@ from agents.checks.check import SCRIPTS
 from agents.checks.problem import HostProblem, Unmet, missing
 from agents.common.foreign_text import command_line
 from agents.common.process import programs
-from agents.runner.host import has_systemd
+from agents.runner.host import StepError, has_systemd, run
 from agents.runner.systemd import parts as unit_parts
 from agents.runner.systemd.parts import commands, is_interpreter
 from agents.runner.systemd.shutdown_order import outlives_daemon
@@ -267,6 +268,15 @@ def _folders(unit: Properties) -> list[str]:
 def with_udp(unit: Unit) -> Unit:
     """Add the UDP sockets. `inspect` leaves them out, because that costs another program."""
     return replace(unit, udp=udp_of(map(show, (unit.name, *unit.parts) if unit.running else ())))
+
+
+def runs_of(timer: str) -> tuple[int, ...]:
+    """Return the last and the next run of a timer in seconds since 1970; nothing if this systemd prints no JSON."""
+    try:
+        (row,) = json.loads(run("systemctl", "list-timers", "--all", "--output=json", "--", timer))
+        return tuple(int(row[each] or 0) // 1_000_000 for each in ("last", "next"))
+    except (StepError, ValueError, KeyError, TypeError):
+        return ()
 
 
 def udp_of(family: Iterable[Properties]) -> list[tuple[str, int]]:

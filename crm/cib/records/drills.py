@@ -1,7 +1,8 @@
-"""Defines what `crm drill` keeps in the configuration: constraints while it runs, and a note on each failed spare."""
+"""Defines what `crm drill` keeps in the configuration: constraints while it runs, and notes on the spares."""
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from crm.cib.dates import parse_date
@@ -13,6 +14,25 @@ CONSTRAINT: Final = "cli-ban-{}-on-{}-drill"
 """Id of a constraint, with resource and node. It has the form of a ban, so `crm resource clear` removes it."""
 FAILED: Final = "drill-failed-{}"
 """Permanent node attribute, with the name of the service: a `Failure`. A reboot repairs nothing, so it stays."""
+LAST: Final = "drill-last-{}"
+"""Transient node attribute, with the name of the service: a `Visited`. A drill that passes changes no configuration."""
+
+
+class Visited(NamedTuple):
+    """When a spare's last drill has ended, its grade (`crm.health.proof`), and its gap. None: that is unknown."""
+
+    at_s: int
+    grade: str
+    gap_ms: int | None
+
+    @classmethod
+    def parse(cls, value: str) -> Visited | None:
+        found = re.fullmatch(r"([0-9]{1,10}) ([a-z]{1,20})(?: ([0-9]{1,10}))?", value)
+        return cls(int(found[1]), found[2], int(found[3]) if found[3] else None) if found else None
+
+    @property
+    def value(self) -> str:
+        return " ".join(str(each) for each in self if each is not None)
 
 
 class Failure(NamedTuple):

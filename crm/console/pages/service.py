@@ -51,9 +51,11 @@ def parts(
     failed = [each.node for each in reversed(status.failures) if each.service == whole.id]
     node = next(iter((*service.places, *failed)), status.here)
     inner = [each for top in pieces(whole) for each in (top.children if top.kind == "group" else [top])]
+    may_drill = snapshot.may_change_all and _can_move(service)
+    needed = [(each, health(each)) for each in service.needs]
     return how, {
-        "answers": view.answers(whole.id, *answers, spares, snapshot.may_change_all and _can_move(service)),
-        "facts": view.facts(list(_facts(snapshot, cib, service)), [(each, health(each)) for each in service.needs]),
+        "answers": view.answers(whole.id, *answers, spares, assessor.last_drills(name), may_drill),
+        "facts": view.facts(list(_facts(snapshot, cib, service)), needed, list(assessor.timers(service))),
         "writes": view.writes(_written(writes), _observation(writes, service)) if writes else view.writes((), ""),
         "checks": view.checks(service.checks),
         "findings": view.findings(service.findings, may),

@@ -125,7 +125,20 @@ class _Procedure:
         finally:
             with lifecycle.uninterrupted():
                 self._tidy()
-        return self._result(back, interrupted=self._interrupted)
+        result = self._result(back, interrupted=self._interrupted)
+        self._remember(result)
+        return result
+
+    def _remember(self, result: Result) -> None:
+        """Note the grade and the gap on each spare, for the service's page."""
+        for visit in (each for each in result.visits if each.outcome is not Outcome.UNTRIED):
+            failures = (visit.reason,) if visit.outcome is Outcome.FAILED else ()
+            grade = Proof(failures, visit.untested, result.left_behind).failover
+            note = drills.Visited(int(time.time()), grade, None if visit.gap_s is None else round(visit.gap_s * 1000))
+            with suppress(ApiError):  # The spare may be gone.
+                attributes.put(
+                    self._target, attributes.transient(visit.node, drills.LAST.format(self._name)), note.value
+                )
 
     @contextmanager
     def _going_back_if_interrupted(self) -> Iterator[None]:

@@ -109,6 +109,7 @@ def choose(
     checks = tuple(check for each in pieces for check in each.checks)
     sockets = _sockets(target, state, own, home)
     known = Evidence(subject.name, home, ports.addresses_to_ask(pieces, ips), sockets, checks=checks)
+    known = replace(known, protect=ports.words_for(settings, own))
     made = Examination(known, tuple(name for each in own for name in each.units))
     here, gaps = made.evidence(target, state, home), list[str]()
     if ips and not other:

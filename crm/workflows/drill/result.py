@@ -54,7 +54,7 @@ class Visit:
             why = (
                 "It has no clients that Vigil could ask"
                 if self.outcome is Outcome.SERVED
-                else "That it serves is not tested"
+                else "Nothing has tested whether it served clients there"
             )
             return f"{head}.{'' if back else f' {why}.'}{gap and f' It was stopped for {self.gap_s:.1f} s.'}"
         asked = f" {self.asked_by} got an answer from {', '.join(self.answered)}." if self.answered else ""

@@ -15,8 +15,7 @@ from crm.admin.verbs.target import read
 from crm.cib.settings import Reader
 from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser
-from crm.health.proof import Evidence, Grade
-from crm.health.protocols import advise_check
+from crm.health.proof import Evidence, Grade, judge
 from crm.health.status.left_behind import Writes
 from crm.workflows.driver.plan import Report
 from crm.workflows.protect import nodes, ports, problems, provider_address
@@ -52,12 +51,13 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
     writes = Writes(state, target.call("status"), service.members)
     left = tuple(f"A failover would leave the data in {each.path} behind. See:  crm status" for each in writes.left)
-    known = Evidence(name, home, (design.ip,) if design.ip else (), checks=design.checks, left=left)
+    words = ports.words_for(Reader(cib), [service])
+    known = Evidence(name, home, (design.ip,) if design.ip else (), checks=design.checks, left=left, protect=words)
     evidence = ports.with_sockets(known, found.machines[home].units.values())
     evidence, asked = _from_outside(target, evidence, hosts) if design.ip else (evidence, Report(()))
     asked = ports.judged(evidence, provider_address.complete(asked, design.ip, hosts, home))
     # The proof has its own advice about a check.
-    advice = "" if design.checks or asked.proof is Grade.UNTESTED else advise_check(name, design.ip, evidence.sockets)
+    advice = "" if design.checks or judge(evidence).untested else evidence.advise_check(evidence.sockets)
     remaining = (
         *asked.remaining,
         *in_faults(target, state, name),

@@ -62,6 +62,15 @@ def addresses_to_ask(own: Iterable[Service], ips: Iterable[str]) -> tuple[str, .
     return tuple(dict.fromkeys(ips)) if any(each.units or each.checks or each.others for each in own) else ()
 
 
+def words_for(settings: Reader, own: Sequence[Service]) -> tuple[str, ...]:
+    """Return the words that name a service for `crm protect --check`; none if it is no unit and no container."""
+    plain = [each for each in own if not each.is_cloned]
+    if units := [unit for each in plain for unit in each.units]:
+        return (min(units, key=lambda each: not each.endswith(".service")),)
+    containers = (one for each in plain for one in each.others if claims.uses(settings, one, CONTAINER))
+    return next((("--container", settings.parameter(each, "name").text) for each in containers), ())
+
+
 def urls_for(ip: str, checks: Sequence[str], sockets: Sequence[Socket]) -> list[str]:
     """Return how a client would ask by TCP. A UDP service may well keep its control port to its own node."""
     tcp = [each for each in sockets if each.kind == TCP]

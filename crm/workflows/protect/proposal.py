@@ -36,6 +36,7 @@ from crm.admin.verbs.target import read
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.health.checks.required_checks import foreign_places
+from crm.health.proof import Proof
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Offer, Report, Run, Work
 from crm.workflows.protect import nodes, problems
@@ -109,7 +110,7 @@ def plan(
         return replace(_with(work, proposal), facts=facts, doubt="" if proposal.names_store else work.doubt)
     line = proposal.line
     gap = f"{listed(proposal.gaps, MAX_NAMED)} will not follow. Repeat the command with {OPTION}, or type:  {line}"
-    work = _with(work, replace(proposal, left=(gap, *proposal.left)))
+    work = _with(work, replace(proposal, left=(gap, *proposal.left)), [each.path for each in proposal.places])
     return replace(work, facts=proposal.facts, offer=Offer(line, partial(plan, wish=wish, data=data, accepted=True)))
 
 
@@ -131,18 +132,25 @@ def _with_volume(
         work = adopt.plan(target, trial, wish, data)
     except WizardError as error:
         why = "; ".join(map(str, error.problems[:MAX_REASONS])) or str(error)
-        return replace(proposal, facts=(*proposal.facts, f"--data would lose no flushed write, but {why}")), None
+        facts = (*proposal.facts, f"--data would lose no flushed write, but {why}")
+        return replace(
+            proposal, wish=replace(proposal.wish, folders=replace(files, lacks_volume=True)), facts=facts
+        ), None
     facts = tuple(each.removesuffix(f" {mirror_attributes.STORE_RISK}.") for each in proposal.facts)
     return replace(proposal, wish=wish, data=data, facts=facts), (work, trial)
 
 
-def _with(work: Work, proposal: Proposal) -> Work:
+def _with(work: Work, proposal: Proposal, declined: Sequence[str] = ()) -> Work:
+    """`declined`: the places of state that the typed wish leaves behind."""
     if (prove := work.proof) is None:
         return work
 
     def proof(run: Run) -> Report:
         found = prove(run)
         catching_up.wait(partial(_unchecked, run.target, work.name), FIRST_CHECK_S)
+        if declined and found.proof:
+            left = f"A failover would leave the data in {listed(declined, MAX_NAMED)} behind."
+            found = found.followed_by(Report((), proof=Proof(left=(left,)).failover, unproven=(left,)))
         return replace(found, remaining=tuple(dict.fromkeys((*proposal.left, *found.remaining))))
 
     return replace(work, proof=proof)

@@ -6,7 +6,7 @@ import re
 
 import browsing
 import pytest
-from filling import look, press
+from filling import fill, look, press
 from playwright.sync_api import expect
 
 from crm.shell.lab import cluster
@@ -79,6 +79,7 @@ def test_the_page_names_the_cause_of_a_broken_spare_and_a_drill_proves_the_repai
         look(page, "service-drilled")
         page.goto("/resource/nginx")
         expect(page.locator("#failover")).to_contain_text("n2 has last served it")
+        expect(page.locator("#failover")).to_contain_text(re.compile(r"last drill on n2, .* has passed. Its gap was"))
         press(page, "on n2")
         expect(page.locator("#journal")).to_contain_text("Stopped nginx")
         look(page, "service-journal")
@@ -123,6 +124,35 @@ def test_a_deleted_file_is_restored_from_the_page(site):
         press(page, "Restore …", "Restore files of nginx")
         expect(page.locator("#state")).to_contain_text("1 restored on n1")
     assert on(site, "n1", "cat '/srv/www/<b> & c'") == "first\n"
+
+
+def test_a_udp_service_has_no_green_tick_until_a_command_checks_it(site):
+    listen = "import socket, time; s = socket.socket(type=2); s.bind(('', 1812)); time.sleep(1e6)"
+    units = {
+        "radius.service": f'[Service]\nExecStart=/usr/bin/python3 -c "{listen}"',
+        "radius-sum.service": "[Service]\nType=oneshot\nExecStart=/bin/true",
+        "radius-sum.timer": "[Timer]\nOnCalendar=daily",
+    }
+    for node in site.lab.lab.nodes:
+        for name, text in units.items():
+            on(site, node, f"cat > /etc/systemd/system/{name} <<'END'\n{text}\nEND")
+    on(site, "n1", "systemctl start radius radius-sum.timer")
+    with site.visit() as page:
+        for check, heading, answer in (("", "done, but not proven", "Not tested"), ("true", "done after", "Yes")):
+            page.goto("/configuration/start")
+            press(page, "Protect an application")
+            ip = f"{site.lab.lab.service_address}"[:-1] + "7"
+            fill(page, {"Units": "radius radius-sum.timer", "Address": ip, "Check": check})
+            press(page, "Show the plan", "Commit")
+            expect(page.get_by_role("heading", level=1)).to_contain_text(heading)
+            look(page, f"service-udp-protected-{check}")
+            page.goto("/resource/radius")
+            expect(page.locator("#clients .said")).to_have_text(answer)
+            expect(page.locator("#failover .said")).to_contain_text(answer)
+            expect(page.locator("#state.good")).to_have_count(len(check) and 1)
+            expect(page.locator("#facts")).to_contain_text("has not run yet, and runs next at")
+            look(page, f"service-udp-{check}")
+    on(site, "n1", "crm unprotect radius")
 
 
 def test_a_drill_is_offered_only_while_a_spare_is_online(site):

@@ -32,7 +32,7 @@ def answer(site, words, code):
     return json.loads(site.sh("n1", f"crm --force {words} --json 2> /dev/null", code))
 
 
-@pytest.mark.needs("kea-dhcp4")
+@pytest.mark.needs("kea-dhcp4", "rsync")
 def test_the_control_port_of_a_dhcp_server_proves_nothing(site):
     site.install("control.service", CONTROL)
     for node in site.lab.nodes:
@@ -40,7 +40,7 @@ def test_the_control_port_of_a_dhcp_server_proves_nothing(site):
     site.sh("n1", "systemctl start kea-dhcp4-server")
     site.serve("n1", "control", 8000)
     site.wait(lambda: site.sh("n1", "ss -Hlun sport = 67"), "Kea does not listen")
-    protect = f"protect kea-dhcp4-server control --ip {site.ip(102)}"
+    protect = f"protect kea-dhcp4-server control --ip {site.ip(102)} --as-proposed"
     first = answer(site, protect, 1)
     assert first["proof"] == "failed" and f"does not serve DHCP at {site.ip(102)}" in first["failures"][0]
 
@@ -58,7 +58,7 @@ def test_a_name_server_is_proven_by_the_advised_check_and_a_dead_zone_fails(site
         site.sh(node, "cat > /etc/bind/named.conf", text=NAMED)
         site.sh(node, "cat > /etc/bind/shop.test", text=ZONE)
     site.sh("n1", "systemctl start named")
-    (advice,) = answer(site, f"protect named --ip {site.ip(101)}", 0)["unproven"][:1]
+    advice = answer(site, f"protect named --ip {site.ip(101)}", 0)["unproven"][0]
     assert answer(site, "drill named --stay 0", 3)["visits"][0]["outcome"] == "untested"
 
     said = site.sh("n1", advice.partition(":  ")[2].replace("NAME", "shop.test"))

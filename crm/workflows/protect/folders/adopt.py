@@ -71,6 +71,7 @@ class Arrangement:
     remaining: tuple[str, ...] = ()
     stores: tuple[str, ...] = ()
     adds_store: bool = False
+    lacks_volume: bool = False
     overruled: tuple[str, ...] = ()
     """The nodes whose differences in the `compared` folders the user has seen, and has decided against."""
     compared: tuple[str, ...] = ()
@@ -160,11 +161,16 @@ class Arrangement:
         done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
         behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
         loss = "A crash loses the files of the last moments, and a mirror is no backup."
-        moves = {
-            each: mirror_attributes.move_of(each, self.scope.roots, self.mirror.listed("units")) for each in self.stores
-        }
-        stores = (f"A crash can corrupt the store {each}. Move it to DRBD:  {line}" for each, line in moves.items())
-        return Report(tuple(done), remaining=(*behind, *self.remaining, *stores, loss))
+        return Report(tuple(done), remaining=(*behind, *self.remaining, *map(self._risk_of, self.stores), loss))
+
+    def _risk_of(self, store: str) -> str:
+        risk = (
+            f"After a crash, the spare's copy of {store} can be old or damaged, because the application keeps it open."
+        )
+        if self.lacks_volume:
+            return f"{risk} These nodes cannot have a volume, so keep a backup:  crm help guide/backup"
+        line = mirror_attributes.move_of(store, self.scope.roots, self.mirror.listed("units"))
+        return f"{risk} Keep a backup. If both nodes can have DRBD, a volume ends that risk:  {line}"
 
     def _cannot_start(self, state: ClusterState) -> bool:
         node = find_node(state, self.chosen)
@@ -250,7 +256,7 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderR
             raise refusal(subject.name, [f"{subject.name} has no folders; expected --folder PATH"])
         return None
     before = present or resources.proposed(state.cib, subject.name)
-    made = _begun(state, before, subject, wish)
+    made = replace(_begun(state, before, subject, wish), lacks_volume=wish.lacks_volume)
     if not made.scope.roots:
         return made
     online = [node.name for node in state.nodes if node.name in subject.nodes and node.online and not node.unclean]

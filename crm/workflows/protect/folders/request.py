@@ -20,6 +20,8 @@ class FolderRequest:
     reload_on: tuple[str, ...] | None = None
     reload_with: str | None = None
     source: str = ""
+    lacks_volume: bool = False
+    """Whether the plan has found that the nodes cannot have a volume. No advice then names one."""
 
     @classmethod
     def of(

@@ -23,6 +23,7 @@ from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_in
 from crm.admin.verbs.target import read
 from crm.api.node_names import spelled
+from crm.cib.settings import Reader
 from crm.forecast.review import plan as planning
 from crm.health.proof import Evidence
 from crm.workflows.driver.plan import Action, Report, Run, Work
@@ -284,6 +285,7 @@ def _from_outside(target: Target, state: ClusterState, guest: Guest, home: str) 
     ip = next(iter(guest.service.addresses), "")
     sockets = ports.published(guest.parameters.get("options", ""))
     evidence = Evidence(guest.service.name, home, (ip,) if ip else (), sockets, checks=tuple(guest.service.checks))
+    evidence = replace(evidence, protect=ports.words_for(Reader(state.cib), [guest.service]))
     other = next((each.name for each in state.nodes if each.online and not each.is_remote and each.name != home), "")
     if not (ip and sockets and other):
         nobody = (f"Nobody has asked {ip}: that needs a published port and a second node.",) * bool(ip)

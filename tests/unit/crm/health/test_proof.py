@@ -70,9 +70,16 @@ def test_the_grade_of(known, grade):
     ],
 )
 def test_the_advice_fits_the_protocol_and_can_be_typed(tcp, udp, words):
-    advice = advise_check("app", IP, evidence(tcp, udp).sockets)
+    advice = advise_check(["app"], IP, evidence(tcp, udp).sockets)
     *command, check = shlex.split(advice.partition(":  ")[2])
     assert words in advice and command == ["crm", "protect", "app", "--check"] and url_of(check) is None
+
+
+def test_the_advice_keeps_the_other_checks_and_names_no_command_that_would_refuse():
+    dhcp = evidence([8000], [67], [8000], checks=("http://localhost:8000/",))
+    assert judge(dhcp).untested[0].endswith("crm ra info ServiceCheck")
+    (advice,) = judge(replace(dhcp, protect=("kea.service",))).untested
+    assert advice.endswith("crm protect kea.service --check http://localhost:8000/ --check COMMAND")
 
 
 def test_what_was_not_tried_is_named_without_a_lower_grade():

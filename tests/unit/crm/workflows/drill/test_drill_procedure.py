@@ -166,6 +166,7 @@ def test_a_udp_service_is_proven_only_by_a_command():
     cluster.udp = {node: [(IP, 67)] for node in ("n1", "n2", "n3")}
     assert "cannot prove shop" in plan.plan(cluster, "shop").warnings[0]
     assert cluster.drill().proof == "untested" and not cluster.findings()
+    assert drills.Visited.parse(state_of(cluster).nodes[1].attributes["drill-last-shop"])[1:] == ("untested", None)
     checked = Cluster(f"primitive lease ocf:vigil:ServiceCheck params check='ask {IP}'\n{SHOP.rstrip()} lease")
     checked.udp = cluster.udp
     result = checked.drill()
@@ -337,7 +338,7 @@ def test_the_status_says_when_each_spare_has_served():
 
 @pytest.mark.parametrize("value", ["", "x", "² a", "9" * 30, "-1 a"])
 def test_a_note_that_somebody_has_changed_is_none(value):
-    assert drills.Failure.parse(value) is None
+    assert drills.Failure.parse(value) is None and drills.Visited.parse(value) is None
 
 
 def test_a_termination_that_arrives_twice_is_one_interruption():
