@@ -6,12 +6,11 @@ The configuration, the results of the checks and each rehearsed death are read o
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
-from agents.checks.check import Topic
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.resources import state_in
 from crm.cib import addresses
@@ -23,7 +22,7 @@ from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser, Result
 from crm.health.checks.results import Results
 from crm.health.proof import Evidence
-from crm.health.protocols import sockets_of
+from crm.health.protocols import Socket, sockets_of
 from crm.health.status.left_behind import Writes
 from crm.health.status.model import State
 from crm.health.status.services import leaves, pieces, services
@@ -106,14 +105,8 @@ class Assessor:
         if is_cloned or len(places) != 1:
             return None
         own = [self._configured[each.id] for each in pieces(whole) if each.id in self._configured]
-        names, home = names_in([whole]), places[0]
-        current = (each for each in self._results.checks if each.node == home and each.subject in names)
-        rows = {each: self._results.of(each) for each in current if each.has_result}
-        seen = sockets_of(
-            (place for each in rows.values() for place in each.listens),
-            (place for each in rows.values() for place in each.udp or ()),
-        )
-        told = {each.subject for each, found in rows.items() if each.kind == Topic.UNIT and found.udp is not None}
+        home = places[0]
+        seen, told = self._sockets(names_in([whole]), home)
         units = {one.get("id") for each in own for one in each.units.values() if one.get("class") == "systemd"}
         return Evidence(
             whole.id,
@@ -124,6 +117,14 @@ class Assessor:
             checks=tuple(check for each in own for check in each.checks),
             protect=ports.words_for(self._settings, own),
         )
+
+    def _sockets(self, names: Collection[str], node: str) -> tuple[tuple[Socket, ...], set[str]]:
+        """Return the sockets that a node has seen of some primitives, and those of them whose UDP ports it tells."""
+        current = (each for each in self._results.checks if each.node == node and each.subject in names)
+        rows = [(each.subject, self._results.of(each)) for each in current if each.has_result]
+        tcp = (place for _, each in rows for place in each.listens)
+        udp = (place for _, each in rows for place in each.udp or ())
+        return sockets_of(tcp, udp), {name for name, each in rows if each.udp is not None}
 
 
 class Deaths:

@@ -217,11 +217,17 @@ def _remarks(evidence: Evidence, tried: Sequence[Socket], elsewhere: Sequence[So
         yield f"No node has asked {name_ports(rest)}."
     if elsewhere:
         yield f"Clients of {ips} cannot reach {name_ports(elsewhere)}, which it has opened only at other addresses."
-    udp = [each for each in evidence.sockets if each.kind == UDP and each.port < FIRST_RANDOM_PORT]
+    if None not in asked:
+        yield from _on_all_addresses(evidence)
+
+
+def _on_all_addresses(evidence: Evidence) -> Iterator[str]:
+    """Yield the fault that only a client on another machine finds."""
+    udp, ips = [each for each in _public(evidence.sockets) if each.kind == UDP], listed(evidence.ips)
     # Vigil's own query finds that fault in a name server.
     safe = {*DNS.ports, *(each.port for each in udp if each.host and is_at(each, evidence.ips))}
     anywhere = [each for each in udp if not each.host and each.port not in safe and _is_for_clients(each)]
-    if anywhere and None not in asked:
+    if anywhere:
         yield (
             f"It has opened {name_ports(anywhere)} on all addresses. Some programs then answer from the node's own "
             f"address, and clients drop that. Let it listen on {ips}, or try a client on another machine."

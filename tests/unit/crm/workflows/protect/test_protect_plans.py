@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from agents.checks.service_probe import public_checks
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.services.units.facts import Address, Machine, Unit
@@ -18,7 +19,7 @@ from crm.cib import xml
 from crm.forecast.review.lone_addresses import lone_addresses
 from crm.policy import inject
 from crm.workflows.driver.plan import Work
-from crm.workflows.protect import adopt, final_check, release, resources
+from crm.workflows.protect import adopt, release, resources
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.wizards import plans, recipes
 from crm.workflows.wizards.recipes import WizardError
@@ -167,8 +168,8 @@ def test_both_orders_are_kept() -> None:
 
 def test_behind_a_proxy_the_port_of_the_proxy_is_asked() -> None:
     checks = ["http://localhost:8080/up"]
-    assert final_check.public_checks(IP, checks, [("127.0.0.1", 8080), ("", 80)]) == [f"tcp://{IP}:80"]
-    assert final_check.public_checks("2001:db8::9", checks, []) == ["http://[2001:db8::9]:8080/up"]
+    assert public_checks(IP, checks, [("127.0.0.1", 8080), ("", 80)]) == [f"tcp://{IP}:80"]
+    assert public_checks("2001:db8::9", checks, []) == ["http://[2001:db8::9]:8080/up"]
 
 
 @pytest.mark.parametrize(
