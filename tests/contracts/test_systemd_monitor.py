@@ -121,6 +121,15 @@ def test_a_worker_counts_as_running_in_a_long_pause_and_its_stop_ends_the_pause(
     assert node.show("slow", "ActiveState") == "inactive"
 
 
+def test_a_worker_that_systemd_ends_after_its_time_has_not_failed(node):
+    limited = ALWAYS + "RuntimeMaxSec=3\nRestartSec=1h\n"
+    node.install({"timed.service": WORKER.format("timed"), "timed.service.d/again.conf": limited})
+    assert node.do("start", "timed") == GOOD
+    node.until("timed", "SubState", "auto-restart")
+    assert node.show("timed", "Result") == "timeout"
+    assert [node.do(each, "timed") for each in ("monitor", "stop")] == [GOOD] * 2
+
+
 @pytest.mark.parametrize(("restart", "end"), [("on-failure", "echo 0 > /run/{}"), ("always", "systemctl kill {}")])
 def test_an_end_that_the_unit_does_not_plan_is_a_failure(node, restart, end):
     name = f"once-{restart}"

@@ -84,7 +84,6 @@ _SETTINGS: Final = {"Restart": "no", "FailureAction": "none", "SuccessAction": "
 """What systemd shows while the drop-in is in force."""
 _ORDER: Final = "[Unit]\nBefore=vigild.service\nStartLimitIntervalSec=0\nFailureAction=none\nSuccessAction=none\n"
 _NO_RESTART: Final = "\n[Service]\nRestart=no\nRestartForceExitStatus=\n"
-_AFTER_SUCCESS: Final = f"{workers.FORCED}=0\n"
 _KEPT_OFF: Final = """\
 # Written by Vigil: something else has started this unit again after its stop. The next start by the cluster replaces this
 # file. To start the unit without the cluster, delete the file, and run: systemctl daemon-reload
@@ -303,7 +302,8 @@ class SystemdConvention:
         by_cluster = _ORDER + (_NO_RESTART if unit.endswith(".service") else "")
         if action == "start":
             with suppress(OSError):
-                by_cluster += _AFTER_SUCCESS if unit.endswith(".service") and workers.may_end(unit, DROP_INS) else ""
+                ends = workers.planned_ends(unit, DROP_INS) if unit.endswith(".service") else ""
+                by_cluster += f"{workers.FORCED}={ends}\n" if ends else ""
             with suppress(OSError):
                 by_cluster = triggers.read_text(encoding="ascii") + by_cluster
         wanted = {"start": by_cluster, "stop-for-good": _KEPT_OFF}.get(action, "")

@@ -10,7 +10,7 @@ as a new `InvocationID`. It may be a person's, or that of `Upholds=`, `OnFailure
 
 Workers of a queue end after each batch, and rely on `Restart=always`. Those restarts do not count. systemd forgets the
 result of a run when the next one begins, so the last end that a monitor has seen stands for the others. A worker
-may also be the resource's own unit. Then systemd restarts it only after a success (`agents.runner.systemd.workers`).
+may also be the resource's own unit. Then systemd restarts it only as planned (`agents.runner.systemd.workers`).
 A daemon with `Restart=always` looks the same if it ends with success at its start. Only the length of its runs tells
 it, because `RestartSec=` can put any time between them.
 """
@@ -25,6 +25,7 @@ from agents.runner.systemd import workers
 from agents.runner.systemd.parts import Properties, Shown
 
 _BEGAN, _ENDED = "ExecMainStartTimestampMonotonic", "ExecMainExitTimestampMonotonic"
+_ACTIVE: Final = "ActiveEnterTimestampMonotonic"
 PROPERTIES: Final = (
     *("InvocationID", "NRestarts", "ExecMainCode", "ConditionResult", "Restart"),
     *(workers.FORCED, _BEGAN, _ENDED),
@@ -69,8 +70,8 @@ class _Runs:
         automatic = max(0, _restarts(unit) - self.by_systemd)  # A restart by hand resets the counter.
         new = min(max(automatic, 1), MAX_RESTARTS) if invocation != self.invocation else 0
         if awaits_restart(unit):
-            self.has_ended_well = unit.get("Result") == "success"
-        if workers.restarts_only_after_success(unit):
+            self.has_ended_well = rests(unit)
+        if workers.restarts_only_as_planned(unit):
             self._measure(unit, now_s)
         if automatic and not self.ends_at_once and self._works_in_batches(unit, (now_s - self.since_s) / automatic):
             new = 0
@@ -79,7 +80,7 @@ class _Runs:
         self.by_systemd = min(self.by_systemd, _restarts(unit))
         self.restarts = [at for at in self.restarts if at > now_s - WINDOW_S] + [now_s] * new
         self.crashes = {run: at for run, at in self.crashes.items() if at > now_s - WINDOW_S}
-        if awaits_restart(unit) and unit.get("Result") != "success":
+        if awaits_restart(unit) and not rests(unit):
             self.crashes.setdefault(invocation, now_s)
         return automatic
 
@@ -94,7 +95,7 @@ class _Runs:
             self.ends_at_once = True
 
     def _works_in_batches(self, unit: Properties, interval_s: float) -> bool:
-        if self.has_ended_well or unit.get("Restart") == "on-success" or workers.restarts_only_after_success(unit):
+        if self.has_ended_well or unit.get("Restart") == "on-success" or workers.restarts_only_as_planned(unit):
             return interval_s >= MIN_BATCH_S
         return unit.get("Restart") == "always" and not self.crashes and interval_s >= MIN_UNSEEN_BATCH_S
 
@@ -166,7 +167,7 @@ class Watch:
             return ""
         runs = self._runs.setdefault(name, _Runs(unit.get("InvocationID", ""), _restarts(unit), now_s))
         automatic = runs.add(unit, now_s)
-        is_planned = workers.restarts_only_after_success(unit) and (rests(unit) or not awaits_restart(unit))
+        is_planned = workers.restarts_only_as_planned(unit) and (rests(unit) or not awaits_restart(unit))
         if name == self._name and (automatic or awaits_restart(unit)) and not is_planned:
             return f"has ended, and systemd restarts it (Restart={unit.get('Restart')})"
         if len(runs.crashes) >= MAX_CRASHES:
@@ -183,8 +184,14 @@ def awaits_restart(unit: Properties) -> bool:
 
 
 def rests(unit: Properties) -> bool:
-    """Return whether a unit has ended with success, and systemd is about to start it again."""
-    return awaits_restart(unit) and unit.get("Result") == "success"
+    """Return whether a unit has ended as planned, and systemd is about to start it again.
+
+    A timeout is that of `RuntimeMaxSec=` if the run had become active. Otherwise it is that of the start.
+    """
+    was_active = int(unit.get(_ACTIVE) or 0) >= int(unit.get(_BEGAN) or 0) > 0
+    return awaits_restart(unit) and (
+        unit.get("Result") == "success" or (unit.get("Result") == "timeout" and was_active)
+    )
 
 
 def _restarts(unit: Properties) -> int:

@@ -4,6 +4,9 @@ Theory of operation. `Restart=always` and `Restart=on-success` say that an end w
 drop-in hides that setting, so it is read from the unit's own files. For such a unit, the drop-in lets systemd restart
 the program after exit code 0, and only then (systemd.service(5), `RestartForceExitStatus=`). Any other exit code, and
 any signal, is still a failure that the cluster counts and recovers.
+
+`RuntimeMaxSec=` plans an end, too, if the unit has a restart after a timeout. systemd then ends the program with
+SIGTERM, and calls the result `timeout`. The drop-in of such a unit also lets it restart after that signal.
 """
 
 from __future__ import annotations
@@ -25,21 +28,26 @@ UNIT_PATH: Final = tuple(
     )
 )
 """The folders of units, first the one that wins (systemd.unit(5))."""
-_RESTART: Final = re.compile(rb"(?m)^[ \t]*Restart[ \t]*=[ \t]*(\S*)")
+_SETTING: Final = re.compile(rb"(?m)^[ \t]*(Restart|RuntimeMaxSec)[ \t]*=[ \t]*(\S*)")
+_SUCCESS, _TERMINATED = "0", "0 143 TERM"
+"""systemd shows them in this form. A shell and Java end with 143 after SIGTERM."""
 
 
-def may_end(unit: str, ignored: Collection[str], folders: Sequence[Path] = UNIT_PATH) -> bool:
-    """Return whether a unit's files ask for a restart after a success. `ignored`: the cluster's own drop-ins."""
+def planned_ends(unit: str, ignored: Collection[str], folders: Sequence[Path] = UNIT_PATH) -> str:
+    """Return the value of `FORCED` that a unit's files ask for, or "". `ignored`: the cluster's own drop-ins."""
     names = dict.fromkeys((unit, re.sub(r"@.*\.", "@.", unit)))
     fragments = [folder / name for name in names for folder in folders]
     drop_ins = {each.name: each for path in reversed(fragments) for each in Path(f"{path}.d").glob("*.conf")}
     fragment = [each for each in fragments if each.exists()][:1]
-    settings: list[bytes] = []
+    settings: dict[bytes, bytes] = {}
     for file in (*fragment, *(drop_ins[name] for name in sorted(drop_ins) if name not in ignored)):
         with suppress(OSError):
-            settings += _RESTART.findall(file.read_bytes())
-    return settings[-1:] in ([b"always"], [b"on-success"])
+            settings.update(_SETTING.findall(file.read_bytes()))
+    restart, has_limit = settings.get(b"Restart"), settings.get(b"RuntimeMaxSec", b"") not in (b"", b"infinity")
+    if has_limit and restart in (b"always", b"on-failure", b"on-abnormal"):
+        return _TERMINATED
+    return _SUCCESS if restart in (b"always", b"on-success") else ""
 
 
-def restarts_only_after_success(unit: Properties) -> bool:
-    return unit.get("Restart") == "no" and unit.get(FORCED) == "0"
+def restarts_only_as_planned(unit: Properties) -> bool:
+    return unit.get("Restart") == "no" and unit.get(FORCED) in (_SUCCESS, _TERMINATED)

@@ -27,6 +27,7 @@ from agents.runner.systemd.parts import commands, is_interpreter
 from agents.runner.systemd.shutdown_order import outlives_daemon
 from agents.runner.systemd.triggers import WANTS
 from agents.runner.systemd.units import DROP_INS, is_idle, is_started, overridden
+from agents.runner.systemd.watch import awaits_restart, rests
 from agents.runner.unit_properties import show
 from agents.services.units import containers, sockets
 from agents.services.units.facts import ENDLESS_S, Unit
@@ -139,7 +140,7 @@ def obstacles(name: str, unit: Properties) -> Iterator[HostProblem]:
     if unit.get("RefuseManualStart") == "yes":
         cause = f"{name} has RefuseManualStart=yes, so the cluster cannot start it"
         yield HostProblem(Unmet.UNIT_UNUSABLE, cause, item="RefuseManualStart")
-    if unit.get("SubState") == "auto-restart":
+    if awaits_restart(unit) and not rests(unit):
         cause = f"{name} has failed, and systemd is restarting it"
         yield HostProblem(Unmet.NOT_NOW, cause, "repair or stop it", command_line(("systemctl", "status", unit["Id"])))
     yield from _missing(name, unit)
