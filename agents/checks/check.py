@@ -80,7 +80,10 @@ class Result:
     generated: Sequence[str] = ()
     """The settings that a package has generated on this node (`agents.checks.generated_files`)."""
     written: Sequence[str] = ()
-    """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there."""
+    """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there.
+
+    A place inside a container has the form CONTAINER:PATH.
+    """
     contents: Mapping[str, str] = field(default_factory=dict)
     """For each place that may only have code: the digests of its present and its recent files, with blanks between."""
     forwarded: Sequence[int] = ()

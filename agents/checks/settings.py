@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from agents.checks.gateways import addresses_in
 from agents.checks.node_comparison import ABSENT, LISTED, is_listed
 from agents.checks.notes import Notes
 
@@ -65,6 +66,8 @@ class Settings:
     """The paths that they give for logs."""
     watched: set[str] = field(default_factory=set)
     """A change of the settings changes one of these paths."""
+    gateways: set[str] = field(default_factory=set)
+    """The local sockets and ports at which a web server has its scripts run."""
     _read: set[str] = field(default_factory=set)
 
     def add(self, paths: Iterable[str]) -> Settings:
@@ -116,7 +119,8 @@ class Settings:
             return
         self._read.add(path)
         if not os.path.isdir(path):
-            for line in self._file(path).splitlines():
+            self.gateways |= addresses_in(text := self._file(path))
+            for line in text.splitlines():
                 self._follow(path, line.strip(), depth)
         elif (real := f"{os.path.realpath(path)}/") not in self._read:  # A link may lead to a folder above it.
             self._read.add(real)

@@ -61,14 +61,20 @@ watcher.take()
 sh("echo 1 > /mnt/bound/b; umount /mnt/bound")
 assert not written().files
 """,
-    "a file behind another mount has the path of the node": """
+    "a file behind another mount has the path of the node, also if the file system has no handles": """
 from agents.services.units.writes import disks
 sh("mkdir /mnt/volume /mnt/data; echo 1 > /mnt/volume/a")
-line = "mount --bind /mnt/volume /mnt/data; echo; cat"
+line, without = "mount --bind /mnt/volume /mnt/data; echo; cat", disks.Disks(-1)
+file = os.open("/mnt/volume/a", os.O_RDONLY)
 with subprocess.Popen(["unshare", "-m", "sh", "-ec", line], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as container:
     container.stdout.readline()
-    assert disks.locate("/mnt/data/a", os.stat("/mnt/volume/a"), container.pid) == "/mnt/volume/a"
-assert not disks.locate("/mnt/data/a", os.stat("/mnt/volume/a"), 0)
+    assert without.locate(file, "/mnt/data/a", container.pid) == "/mnt/volume/a"
+assert not without.locate(file, "/mnt/data/a", 0)
+""",
+    "a container that has ended has written files of the node": """
+sh("mkdir -p /mnt/volume/cache /mnt/cache; echo 1 > /mnt/cache/a")
+sh("unshare -m sh -ec 'mount --bind /mnt/volume /mnt/cache; echo 1 | tee /mnt/cache/a /mnt/cache/cache/a'")
+assert (list(written().files), written().harmless) == (["/mnt/volume/a"], ["/mnt/cache", "/mnt/volume/cache"])
 """,
 }
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -57,6 +58,9 @@ class Container:
     """Its own addresses, each with a prefix length."""
     paused: bool = False
     removes_itself: bool = False
+    created_s: float = 0
+    private: tuple[tuple[str, str], ...] = ()
+    """Its layer and its volumes without a name: each folder on this machine, with its path in the container."""
 
     @property
     def starts_at_boot(self) -> bool:
@@ -71,6 +75,7 @@ class Container:
             each for port, all_ in (host.get("PortBindings") or {}).items() if "/tcp" in port for each in all_ or ()
         )
         networks = ((found.get("NetworkSettings") or {}).get("Networks") or {}).values()
+        shared, private = _writable(found)
         return cls(
             engine,
             found["Id"],
@@ -80,7 +85,7 @@ class Container:
             _seconds(state.get("StartedAt", "")),
             (state.get("Health") or state.get("Healthcheck") or {}).get("Status", ""),
             "" if policy in ("no", "never") else policy,
-            tuple(each["Source"] for each in found.get("Mounts") or () if each.get("RW") and each.get("Source")),
+            shared,
             tuple(
                 ("" if (ip := each.get("HostIp", "")) in ("0.0.0.0", "::") else ip, int(each["HostPort"]))
                 for each in bound
@@ -89,7 +94,19 @@ class Container:
             tuple(f"{each['IPAddress']}/{each['IPPrefixLen']}" for each in networks if each.get("IPAddress")),
             bool(state.get("Paused")),
             bool(host.get("AutoRemove")),
+            _seconds(found.get("Created", "")),
+            private,
         )
+
+
+def _writable(found: Mapping[str, Any]) -> tuple[tuple[str, ...], tuple[tuple[str, str], ...]]:
+    """Return `written` and `private` of a container. Only the storage drivers with overlays tell the layer."""
+    mounts = [each for each in found.get("Mounts") or () if each.get("RW") and each.get("Source")]
+    unnamed = [each for each in mounts if re.fullmatch("[0-9a-f]{64}", each.get("Name") or "")]
+    private = [(each["Source"], each["Destination"]) for each in unnamed]
+    if layer := ((found.get("GraphDriver") or {}).get("Data") or {}).get("UpperDir"):
+        private.append((layer, "/"))
+    return tuple(each["Source"] for each in mounts if each not in unnamed), tuple(private)
 
 
 def _seconds(text: str) -> float:

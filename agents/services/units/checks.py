@@ -23,7 +23,7 @@ from agents.services.units import inspection, sockets
 from agents.services.units.facts import Place, Unit
 from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
-from agents.services.units.writes import ledger
+from agents.services.units.writes import backends, ledger
 
 MAX_UDP: Final = 32
 """So many UDP sockets of a unit are told. A media server has thousands."""
@@ -88,10 +88,10 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
         HostProblem(
             Unmet.HOST_IN_PATH,
             f"{path} has the name of its host, so {found.name} will not find these data on another node",
-            "give the application a name that is the same on all nodes",
+            "give the application a name for it that is the same on all nodes, and rename it",
             path=path,
         )
-        for path in state.with_host_name()
+        for path in state.with_host_name(places)
     )
     written = _written(notes, places, [*followed, *provided, *state.refused], is_running=found.running)
     # The application can remove its link after Vigil has noted the place.
@@ -100,7 +100,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     return replace(
         result,
         obstacles=(*result.obstacles, *named, *_without_right(state, followed)),
-        written=written,
+        written=[*written, *found.in_containers],
         chosen=chosen,
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
@@ -111,7 +111,8 @@ def _with_observation(result: Result, observer: Mapping[str, Any], state: State,
     own = application.family[0]
     # Such a socket starts an instance for each connection.
     jobs = [f"{application.stem}@.service"] if own.get("Accept") == "yes" else application.listed("Triggers")
-    writers = sorted({found.name, *found.parts, *jobs, *found.container_ids, *state.processes})
+    hosts = backends.units_behind(application.settings.gateways) if found.running else ()
+    writers = sorted({found.name, *found.parts, *jobs, *hosts, *found.container_ids, *state.processes})
     result = replace(result, follows=follows, dispensable=dispensable, writers=writers)
     if observer["problem"]:
         cause = f"Vigil does not see all that {found.name} writes, because {observer['problem']}"

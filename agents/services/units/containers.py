@@ -14,6 +14,7 @@ from agents.runner.containers.engine import Container, EngineError, Engines
 from agents.runner.host import StepError, run
 from agents.runner.systemd.parts import Properties
 from agents.services.units.facts import Unit
+from agents.services.units.writes import layers
 
 LIMIT_S: Final = 20
 _AT_BOOT: Final = "podman-restart.service"
@@ -46,6 +47,7 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
         maybe_own=[each.name for each in armed if each.engine == container_names.DOCKER or _podman_starts_them()],
         volumes=sorted({path for each in found for path in each.written}),
+        in_containers=[place for each in found for place in layers.places_of(each)],
         listens=sorted({*unit.listens, *published}),
         forwarded=published,
     )

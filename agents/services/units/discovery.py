@@ -63,7 +63,7 @@ def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), 
         list(map(_escaped, places)),
         {escape_path(path): mark for path, mark in application.settings.marks(Notes(), 0)[0].items()},
         application.test.line if application.test else "",
-        list(map(escape_path, state.with_host_name())),
+        list(map(escape_path, state.with_host_name(places))),
         list(_companions(application, signs)),
         list(map(escape_path, _cron_jobs(application, signs))),
         sorted(
@@ -125,6 +125,7 @@ class _Signs:
         paths = [*folders, *application.package.settings, *programs, *application.unit.files]
         paths = [each for each in paths if not is_engine(each)]  # Unrelated projects share one Compose.
         self._paths = re.compile("|".join(rf"{re.escape(each)}(?![\w.-])" for each in paths) or "$^x")
+        self.folders = folders
         self._users = set(application.listed("User")) - _COMMON_USERS
         # People run unrelated things under their own account.
         self._users -= {each.pw_name for each in map(account_of, self._users) if each and each.pw_uid >= 1000}
@@ -135,11 +136,13 @@ class _Signs:
 
 def _companions(application: UnitSettings, signs: _Signs) -> Iterator[str]:
     """Yield the active units that work with an application: services first, then their timers."""
-    listed = run("systemctl", "list-units", "--plain", "--no-legend", "--state=active", "--type=service,timer,path")
+    states = "--state=active,auto-restart"  # A worker rests between two batches.
+    listed = run("systemctl", "list-units", "--plain", "--no-legend", states, "--type=service,timer,path")
     active = [line.split()[0] for line in listed.splitlines() if not _OF_THE_NODE.match(line)]
     unit, own = application.unit, application.family[0]
     near = {*application.package.units, *parts.named(own, "ConsistsOf", "BoundBy")}
     near |= {f"{each}.service" for each in application.row.companions.split()}
+    near |= _with_code_in(signs.folders, active)
     for name in sorted(
         {*active} - {unit.name, *unit.parts, *unit.triggers}, key=lambda each: (each.split(".")[-1] != "service", each)
     ):
@@ -149,6 +152,23 @@ def _companions(application: UnitSettings, signs: _Signs) -> Iterator[str]:
             is_job = shown.get("Type") == "oneshot" and shown.get("RemainAfterExit") != "yes"
             if not is_job and (name in near or _works_for(application, signs, shown)):
                 yield name
+
+
+def _with_code_in(folders: Sequence[str], units: Sequence[str]) -> set[str]:
+    """Return the units that run a script of these folders, as the worker of a hosted application does.
+
+    Such a unit has another package than the server. A folder among its other arguments says too little.
+    """
+    services = {each: re.sub(r"\.(timer|path)$", ".service", each) for each in units}
+    shown = run("systemctl", "show", "--property=Id,ExecStart", "--", *services.values()) if folders and units else ""
+    own = {
+        unit.get("Id")
+        for unit in map(parts.all_properties, shown.split("\n\n"))
+        for program, line, _ in parts.commands(unit, "ExecStart")
+        for code in [program, *re.findall(r" (/\S+)", line)[: parts.is_interpreter(program)]]
+        if any(is_within(code, each) for each in folders)
+    }
+    return {name for name, service in services.items() if service in own}
 
 
 def _works_for(application: UnitSettings, signs: _Signs, unit: Properties) -> bool:

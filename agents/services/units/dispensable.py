@@ -11,17 +11,20 @@ from typing import Final
 from agents.storage.mirror import scratch_files
 
 VOLATILE: Final = re.compile(
-    r"/(tmp|var/(tmp|cache|run|lock|crash|backups|lib/(systemd|sss|dpkg|ucf)))(?=/|$)|/var/log$"
+    r"/(tmp|var/(tmp|cache|run|lock|crash|backups|lib/(systemd|sss|dpkg|ucf|php/sessions?)))(?=/|$)|/var/log$"
 )
+"""PHP keeps the sessions of all sites in a temporary folder, which a timer empties."""
 _OF_THE_NODE: Final = re.compile(
     r"(/var/lib/(containers|containerd|docker|cni|sudo|logrotate)|/etc/(containers|cni)"
     r"|.*/(\.docker|\.local/share/containers))(?=/)"
 )
-"""The node's own tools write there, also when a unit calls them. The engine tells the volumes of a container."""
+"""The node's own tools write there, also when a unit calls them."""
+NAMED_VOLUME: Final = re.compile(r".*/(containers/storage|docker)/volumes/(?![0-9a-f]{64}/)[^/]+/_data(?=/)")
+"""It has the same path on each node."""
 
 
 def top_of(file: str) -> str:
     """Return the log, cache or temporary place that has a file. Return "" if the file may have data."""
-    if found := VOLATILE.match(file) or _OF_THE_NODE.match(file):
+    if found := VOLATILE.match(file) or (not NAMED_VOLUME.match(file) and _OF_THE_NODE.match(file)):
         return found[0]
     return scratch_files.top_of(file)

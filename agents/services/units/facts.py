@@ -88,6 +88,8 @@ class Unit:
     container_ids: Sequence[str] = ()
     maybe_own: Sequence[str] = ()
     """Other containers that start at boot, if it starts some whose names its commands do not tell."""
+    in_containers: Sequence[str] = ()
+    """The places with data outside its `volumes`, each as CONTAINER:PATH."""
 
     def __post_init__(self) -> None:
         complete(self)

@@ -39,6 +39,7 @@ from agents.services.units import dispensable
 from agents.services.units.facts import Place
 from agents.services.units.rights import Rights, account_of, name_of
 from agents.services.units.settings import UnitSettings
+from agents.services.units.writes import host_names
 from agents.services.units.writes.ledger import UNKNOWN_USER, Written
 from agents.services.units.writes.places import OF_MANY, place_of, widest_first
 from agents.storage.mirror import embedded_databases, mounts
@@ -169,8 +170,11 @@ class State:
             return bool(is_shared) and {*refused.chosen_by}.isdisjoint(map(name_of, self.accounts))
         return False
 
-    def with_host_name(self) -> list[str]:
-        """Return the open paths that have the name of this host. Old folders and the names of mails do not count."""
+    def with_host_name(self, places: Iterable[Place] = ()) -> list[str]:
+        """Return the open paths that have the name of this host, and such files in `places` and in those that follow.
+
+        Old folders and the names of mails do not count.
+        """
         host, found = socket.gethostname().partition(".")[0], set[str]()
         word = re.compile(rf"(?<![a-z0-9]){re.escape(host)}(?![a-z0-9])", re.IGNORECASE)
         # A host is often called after its application.
@@ -185,7 +189,10 @@ class State:
                 and not self._is_scratch(path)
             ):
                 found.add(path[: match.end()] + path[match.end() :].partition("/")[0])
-        return sorted(found)
+        tops = {*(each.path for each in places if each.firm or each.writable), *self._own_followed}
+        files = (one for top in filter(self._is_data, tops) for one in host_names.files_in(top, word, self._started_s))
+        found |= {each for each in files if not (_is_below(each, found) or self._is_log(each))}
+        return sorted(found)[:MAX_PLACES]
 
     def open_in(self, place: str) -> list[str]:
         inside = f"{place.rstrip('/')}/"

@@ -156,6 +156,9 @@ class Results:
             ):
                 continue
             name, nodes = writers[0].subject, [each.node for each in writers]
+            if not path.startswith("/"):
+                yield replace(writers[0], node=""), _in_container(path, nodes)
+                continue
             # After a move, only a person knows whose files count. An application must not decide that, either.
             is_clear = len(nodes) == 1 and self._runs(name, nodes[0]) and path not in results[writers[0]].chosen
             source = ("--source", nodes[0]) if is_clear else ()
@@ -240,6 +243,13 @@ class Results:
             if isinstance(rsc, Primitive) and not rsc.removed:
                 found.setdefault(rsc.config_id, []).append(rsc)
         return found
+
+
+def _in_container(place: str, nodes: Sequence[str]) -> HostProblem:
+    """Return the fault for a place of the form CONTAINER:PATH (`agents.services.units.writes.layers`)."""
+    cause = f"it has state in {place} on {' and '.join(nodes)}, which only that container has"
+    remedy = "copy the data out with podman cp or docker cp, and mount them there as a folder or a volume with a name"
+    return HostProblem(Unmet.STATE_STAYS, cause, remedy, path=place)
 
 
 def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterator
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import fanotify, mount_table
+from agents.common.linux import fanotify, file_handles, mount_table
 from agents.common.linux.mount_table import Mount
 from agents.storage.mirror.scope import is_within, parent_of
 
@@ -65,21 +66,28 @@ class Disks:
             except OSError as error:
                 self._basis, self.problem = None, f"the kernel refuses to watch {each.point}: {error.strerror}"
 
+    def locate(self, descriptor: int, name: str, pid: int) -> str:
+        """Return the node's real path of an open file that a process knows by this name; "" if it has none.
 
-def locate(name: str, file: os.stat_result, pid: int) -> str:
-    """Return the node's real path of a file that a process knows by this name; "" if it has none.
+        A container or a unit with BindPaths= has other mounts than the node.
+        """
+        file = os.fstat(descriptor)
+        for path in chain([name], self._by_handle(descriptor, file.st_dev), _by_mounts(name, pid)):
+            with suppress(OSError):
+                if os.path.samestat(file, os.lstat(real := os.path.realpath(path))):
+                    return real
+        return ""
 
-    A container or a unit with BindPaths= has other mounts than the node.
-    """
-    for path in _possible(name, pid):
-        with suppress(OSError):
-            if os.path.samestat(file, os.lstat(real := os.path.realpath(path))):
-                return real
-    return ""
+    def _by_handle(self, descriptor: int, device: int) -> Iterator[str]:
+        """Ask the file system. That works after the end of a container, but not on an overlay."""
+        for each in self._watched:
+            with suppress(OSError):
+                # Each subvolume of btrfs has a device of its own.
+                if each.kind == "btrfs" or os.stat(each.point).st_dev == device:
+                    yield file_handles.path_in(each.point, descriptor)
 
 
-def _possible(name: str, pid: int) -> Iterable[str]:
-    yield name
+def _by_mounts(name: str, pid: int) -> Iterator[str]:
     with suppress(OSError):
         if theirs := mount_table.of(mount_table.read(Path(f"/proc/{pid}/mountinfo")), name):
             inner = os.path.normpath(os.path.join(theirs.root, os.path.relpath(name, theirs.point)))

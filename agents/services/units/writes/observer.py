@@ -153,9 +153,11 @@ class Observer:
             name, found = os.readlink(f"/proc/self/fd/{descriptor}"), os.fstat(descriptor)
             # A file that was only opened for writing has an event, too.
             is_changed = stat.S_ISREG(found.st_mode) and found.st_nlink and found.st_ctime >= self._began_s
-            if not is_changed or written.has(name):
+            if not is_changed:
                 return
-            if self._harmless_top(name) in written.harmless or not (file := disks.locate(name, found, writer.living)):
+            # In a container, a name such as /tmp/a can stand for any file of the node.
+            is_known = (written.has(name) or self._harmless_top(name) in written.harmless) and _is_at(name, found)
+            if is_known or not (file := self._disks.locate(descriptor, name, writer.living)):
                 return
             if top := self._harmless_top(file):
                 self._is_changed |= written.add_harmless(top)
@@ -176,6 +178,12 @@ class Observer:
             self._is_changed, self._unsaved = False, ""
         except OSError as error:
             self._unsaved = f"Vigil cannot write {self._file}: {error.strerror}"
+
+
+def _is_at(path: str, file: os.stat_result) -> bool:
+    with suppress(OSError):
+        return os.path.samestat(file, os.lstat(path))
+    return False
 
 
 def _chooser(file: os.stat_result) -> int:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
+from agents.services.units.dispensable import NAMED_VOLUME
 from agents.storage.mirror.scope import is_within, parent_of
 
 OF_MANY: Final = re.compile(
@@ -14,7 +15,9 @@ OF_MANY: Final = re.compile(
     r"|var(/(lib|log|spool|local|opt|www|lib/(misc|private)))?)?"
 )
 """These folders are not those of one application."""
-_OF_ONE: Final = re.compile(r"/var/(lib/private|lib|spool)/(?!misc/)[^/]+(?=/)|/var/log/[^/]+(/[^/]+)?(?=/)")
+_OF_ONE: Final = re.compile(
+    NAMED_VOLUME.pattern + r"|/var/(lib/private|lib|spool)/(?!misc/)[^/]+(?=/)|/var/log/[^/]+(/[^/]+)?(?=/)"
+)
 _IN_A_HOME: Final = re.compile(r"/home/[^/]+/[^./][^/]*")
 _GENERATED: Final = re.compile(r"[\d._:-]+|[0-9a-f]{1,2}|[0-9a-f-]{8,}")
 """Such folders are made as needed, for a date, a client or the beginning of a hash."""

@@ -2,7 +2,9 @@
 
 Theory of operation. A process belongs to the unit of its control group. One that has ended belongs to the unit of its
 parent, which the kernel's record of forks tells. systemd moves its own children into their groups, so it is asked for
-these. A process that is not surely a unit's belongs to none: a user can give any name to a group below their own.
+these. A container has a group of its own, and may have ended before any check has learned its id. It then belongs to
+the unit of its parent, because podman's monitor stays in the group of the unit that has started it. A process
+that is not surely a unit's belongs to none: a user can give any name to a group below their own.
 """
 
 from __future__ import annotations
@@ -17,7 +19,8 @@ from agents.common.process import programs
 MAX_GENERATIONS: Final = 32
 SYSTEMD_S: Final = 5
 _SYSTEMD: Final = 1
-_CONTAINER: Final = re.compile(r"(?:(?:docker|libpod)-|docker/)([0-9a-f]{64})(?:\.scope)?(?:/|$)")
+_ID: Final = re.compile("[0-9a-f]{64}")
+_CONTAINER: Final = re.compile(rf"(?:(?:docker|libpod)-|docker/)({_ID.pattern})(?:\.scope)?(?:/|$)")
 _COMMANDS: Final = "Id,ExecMainPID,ExecStartPre,ExecStart,ExecStartPost,ExecReload,ExecStop,ExecStopPost"
 
 
@@ -36,6 +39,13 @@ def group_of(pid: int) -> str:
         # A process that is ending has left its group.
         return found[1].removesuffix(" (deleted)").rstrip("/") if found else ""
     return ""
+
+
+def living_parent_of(pid: int) -> int:
+    """Return the present parent of a process; 0 if the process has ended."""
+    with suppress(OSError), open(f"/proc/{pid}/stat", "rb", 0) as file:
+        return int(b"".join(file.read().rpartition(b")")[2].split()[1:2]) or 0)
+    return 0
 
 
 def started_by_systemd(units: Collection[str]) -> dict[int, str]:
@@ -62,7 +72,9 @@ class Writers:
         parent_of: Callable[[int], int],
         group_of: Callable[[int], str] = group_of,
         ask_systemd: Callable[[Collection[str]], Mapping[int, str]] = started_by_systemd,
+        living_parent_of: Callable[[int], int] = living_parent_of,
     ) -> None:
+        self._living_parent_of = living_parent_of
         self._owners, self._parent_of, self._group_of, self._ask_systemd = owners, parent_of, group_of, ask_systemd
         self._top = group_of(_SYSTEMD).removesuffix("/init.scope")
         self._known: dict[int, Writer | None] = {0: None}
@@ -75,7 +87,10 @@ class Writers:
 
     def _find(self, pid: int, generation: int) -> Writer | None:
         if group := self._group_of(pid):
-            return self._writer(self._name_of(group), pid)
+            if (found := self._writer(name := self._name_of(group), pid)) or not _ID.fullmatch(name):
+                return found
+            above = self.of(self._living_parent_of(pid) or self._parent_of(pid), generation + 1)
+            return Writer(above.unit, pid) if above else None
         if found := self._writer(str(pid)):
             return found
         if (parent := self._parent_of(pid)) != _SYSTEMD:

@@ -14,7 +14,11 @@ OWNERS = dict.fromkeys(("shop.service", "sum.service", "ftp@.service", CONTAINER
 def unit_of(pid, groups, parents=None, started=None):
     groups, parents = {1: "/init.scope", **groups}, parents or {}
     found = Writers(
-        OWNERS, lambda each: parents.get(each, 0), lambda each: groups.get(each, ""), lambda _: started or {}
+        OWNERS,
+        lambda each: parents.get(each, 0),
+        lambda each: groups.get(each, ""),
+        lambda _: started or {},
+        lambda _: 0,
     )
     return (writer := found.of(pid)) and writer.unit
 
@@ -46,6 +50,12 @@ def test_a_process_that_has_ended_belongs_to_its_nearest_known_ancestor():
     assert unit_of(0, {0: "/system.slice/shop.service"}) is None
 
 
+def test_a_container_that_no_check_has_seen_belongs_to_the_unit_of_its_monitor():
+    new = f"/machine.slice/libpod-{'ab' * 32}.scope"
+    assert unit_of(9, {9: new, 8: new, 5: "/system.slice/sum.service"}, {9: 8, 8: 5}) == "shop.service"
+    assert unit_of(9, {9: new, 5: f"/machine.slice/libpod-conmon-{'ab' * 32}.scope"}, {9: 5, 5: 77}) is None
+
+
 def test_systemd_tells_the_unit_of_a_job_that_has_ended():
     assert unit_of(9, {}, {9: 8, 8: 1}, {8: "sum.service"}) == "shop.service"
     assert unit_of(9, {}, {9: 1}, {8: "sum.service"}) is None
@@ -59,6 +69,9 @@ def test_systemd_tells_the_unit_of_a_job_that_has_ended():
         ("/home/a/.cache/b/c", "/home/a/.cache"),
         ("/srv/shop/logs/2027/a", "/srv/shop/logs"),
         ("/var/lib/containers/storage/db.sql", "/var/lib/containers"),
+        ("/var/lib/php/sessions/sess_1", "/var/lib/php/sessions"),
+        (f"/var/lib/docker/volumes/{CONTAINER}/_data/a", "/var/lib/docker"),
+        ("/home/a/.local/share/containers/storage/volumes/shop/_data/a", ""),
         *((each, each) for each in ("/var/log/wtmp", "/var/log/mta/mainlog", "/var/log/web/host_access_log.2027.txt")),
         *((each, "") for each in ("/var/log/vpn/pool.txt", "/var/log/pbx/calls/Master.csv", "/var/log/a/logins.db")),
         *((each, "") for each in ("/tmpfiles/a", "/etc/shop/users", "/home/a/catalog", "/var/lib/db/000003.log")),
@@ -80,6 +93,7 @@ def test_logs_caches_and_temporary_files_are_dispensable(file, top):
         ("/var/lib/shop/a/b/c", "/var/lib/shop"),
         ("/srv/web/uploads/2027/01/ab/c.png", "/srv/web/uploads"),
         ("/srv/a", None),
+        ("/var/lib/docker/volumes/shop/_data/a/b", "/var/lib/docker/volumes/shop/_data"),
     ],
 )
 def test_a_written_file_stands_for_the_folder_of_its_kind(file, widest):

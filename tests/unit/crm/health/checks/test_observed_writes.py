@@ -124,6 +124,13 @@ def test_a_move_names_what_was_written_a_moment_ago():
     assert not costs(Move("shop", "n2"), Live(cluster(), n1=CLEAN, n2=WROTE))
 
 
+def test_a_place_inside_a_container_stops_a_move_and_gets_no_command_for_a_mirror():
+    inside = replace(CLEAN, written=["web:/app/data"])
+    assert "web:/app/data" in sentences(costs(Move("shop", "n2"), Live(cluster(), n1=inside, n2=CLEAN)))
+    (left,) = Writes(state_in(cib := cluster()), overview(cib, n1=inside, n2=CLEAN), ["app"]).left
+    assert (left.nodes, left.remedy) == (("n1",), "")
+
+
 def test_a_place_that_a_person_has_accepted_is_dispensable():
     found = read(cib := cluster(), overview(cib, n1=WROTE, n2=CLEAN), NOW).verdict.problems
     acceptances.put(cib, next(each.id for each in found if each.code == "state-left-behind"), acceptances.FOREVER, NOW)

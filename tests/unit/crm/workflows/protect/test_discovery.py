@@ -46,6 +46,23 @@ def test_companions_share_a_name_a_user_or_a_folder(found):
     assert found.companions == ["feed.service", "mailer.service", "shop-worker.service", "nightly.timer"]
 
 
+def test_a_packaged_unit_that_runs_a_script_of_the_application_is_a_companion(found, monkeypatch):
+    lines = {
+        "jobs.service": "/usr/bin/php -q /var/lib/shop/jobs.php",
+        "purge.service": "/var/lib/shop/bin/purge",
+        "exporter.service": "/usr/bin/exporter /var/lib/shop/metrics",
+        "backup.service": "/usr/bin/python3 /usr/bin/backup /var/lib/shop",
+    }
+    listed = "jobs.service\npurge.timer\nexporter.service\nbackup.service"
+    shown = "\n\n".join(
+        f"Id={name}\nExecStart={{ path={line.split()[0]} ; argv[]={line} ; ignore_errors=no }}"
+        for name, line in lines.items()
+    )
+    monkeypatch.setattr(discovery, "run", lambda _, verb, *__: shown if verb == "show" else listed)
+    monkeypatch.setattr(unit_properties, "show", lambda name: {"Id": name})
+    assert discovery.belongings("shop.service", ["/var/lib/shop"]).companions == ["jobs.service", "purge.timer"]
+
+
 def test_cron_jobs_are_named_until_they_ask_for_the_active_node(found):
     assert [each.rpartition("/")[2] for each in found.cron_jobs] == ["by-folder", "script", "shopper"]
 
