@@ -87,9 +87,9 @@ test-contracts: ## Debian's agents, systemd and Pacemaker's tools
 test-console test-databases test-folders test-sites test-packages test-recipes test-hosting test-providers test-contracts: setup
 	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
 
-test-applications: setup ## ten real applications; ONLY=gitea,samba chooses among them
+test-applications: setup ## sixteen real applications; ONLY=gitea,samba chooses among them
 	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/integration/applications/test_applications.py
-	$(if $(ONLY),,$(PYTEST) -q tests/integration/applications/test_written_data.py)
+	$(if $(ONLY),,$(PYTEST) -q $(patsubst %,tests/integration/applications/test_%.py,written_data observed_containers ordinary_use))
 	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/storage/test_data_applications.py
 
 test-labs: setup undisturbed ## the tests with machines that no other suite has

@@ -8,11 +8,11 @@ from functools import partial
 import pytest
 from applications import nodes, packages, page
 from applications.driver import Driver
+from applications.nodes import NEEDS
 from applications.table import APPLICATIONS, LABS, RIGS
 from data_faults.clients import enter_network
 
 pytestmark = pytest.mark.integration
-NEEDS = ("root", "namespaces", "systemd", "loop devices", "rsync", "sshd", "apt-get")
 CHOSEN = os.environ.get("VIGIL_APPLICATIONS", "").split() or LABS
 WRITING_S = (40, 5, 20)
 """Time before each power cut. The mirror sends an open file every 30 s, so the cuts meet different phases."""
@@ -53,7 +53,6 @@ def test_applications_lose_no_more_than_the_page_says(names: str, capsys: pytest
             driver.move()
             driver.check_cron_jobs()
             driver.drill()
-            driver.check_quiet()
             for after_s in WRITING_S:
                 driver.cut_power(after_s)
             driver.upgrade(packages.installation(applications, hosts.lab.shared))

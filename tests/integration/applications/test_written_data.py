@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
-from dataclasses import dataclass
-from typing import Any
 
 import pytest
-from applications import clients, nodes
+from applications import nodes, strangers
+from applications.strangers import NAMED_AFTER_HOST, STRANGERS, WIKI, Stranger, findings
 from applications.table import Application
 from harness import wait_for
 from hosting.hosts import Hosts
@@ -17,9 +17,8 @@ pytestmark = [
     pytest.mark.integration,
     pytest.mark.extended,
     pytest.mark.timeout(1200),
-    pytest.mark.needs("root", "namespaces", "systemd", "loop devices", "rsync", "sshd", "apt-get", "curl"),
+    pytest.mark.needs(*nodes.NEEDS, *strangers.NEEDS, "nginx"),
 ]
-_FTP = f"curl -sS --noproxy '*' --user {clients.USER}:{clients.PASSWORD} ftp://127.0.0.1/"
 _JOBS = r"""
 mkdir -p /opt/tally /srv/sums /var/log/tally/days/2027 /var/cache/tally
 cat > /opt/tally/count <<'END'
@@ -38,38 +37,21 @@ systemctl daemon-reload
 """Each write comes from a process that ends at once. Nothing in the units names a place."""
 
 
-@dataclass(frozen=True)
-class Case:
-    """`write` stores the record {0}, and `read` prints all records. They run on the active node."""
-
-    unit: str
-    packages: str
-    write: str
-    read: str
-
-
-CASES = (
-    Case("vsftpd", "vsftpd", f"echo data | {_FTP}{{0}} --upload-file -", f"{_FTP} --list-only"),
-    Case(
-        "freeradius",
-        "freeradius freeradius-utils",
-        "echo User-Name={0},Acct-Status-Type=Start,Acct-Session-Id={0} | radclient 127.0.0.1 acct testing123",
-        "cat /var/log/freeradius/radacct/*/detail-*",
-    ),
-    Case("cups", "cups-daemon cups-client", "lpadmin -p {0} -v file:///dev/null -E", "lpstat -v"),
-)
-
-
 @pytest.fixture(scope="module")
 def hosts() -> Iterator[Hosts]:
-    with nodes.installed([Application(each.unit, each.packages, "", {}) for each in CASES], by_the_page=False) as made:
-        made.configure("property spare-check-interval=30s")
+    applications = [each.application for each in (*STRANGERS.values(), NAMED_AFTER_HOST)]
+    with nodes.installed([*applications, Application("nginx", "php-fpm", "", {})]) as made:
+        made.configure("property spare-check-interval=60s")
         yield made
 
 
-def findings(hosts: Hosts, unit: str) -> list[dict[str, Any]]:
-    found = json.loads(hosts.crm("n1", "status", "--json", check=False).stdout)["findings"]
-    return [each for each in found if each["subject"].startswith(unit) and each["severity"] != "notice"]
+def move_with_all(hosts: Hosts, stranger: Stranger, *keys: str) -> None:
+    """Move the service to n2. It must have these records there, and a last one."""
+    stranger.store(hosts, "last")
+    assert "behind" not in hosts.sh("n1", f"crm --wait resource move {stranger.service} n2 2>&1")
+    assert hosts.place(f"{stranger.service}.service") == "n2"
+    wait_for(lambda: not stranger.lacks(hosts, [*keys, "last"], "n2"), "the data", 120)
+    wait_for(lambda: {each["code"] for each in stranger.findings(hosts)} <= {"store-in-mirror"}, "no findings", 120)
 
 
 def test_jobs_and_short_processes_are_observed_and_a_drill_tells_what_it_has_left(hosts: Hosts) -> None:
@@ -77,33 +59,71 @@ def test_jobs_and_short_processes_are_observed_and_a_drill_tells_what_it_has_lef
     hosts.sh("n1", "systemctl start tally tally-sum.timer; crm --force protect tally tally-sum.timer")
 
     def places() -> set[str]:
-        return {each["item"] for each in findings(hosts, "tally") if each["code"] == "state-left-behind"}
+        return {each["item"] for each in findings(hosts, ("tally",)) if each["code"] == "state-left-behind"}
 
     wait_for(lambda: places() == {"/etc/tally.last", "/srv/sums", "/var/log/tally/days"}, "the places", 120)
     drill = hosts.sh("n1", "crm --force drill tally", 1)
     assert "The data in /var/log/tally/days have not followed tally.service. It has left files there on n2." in drill
     assert "behind on n1" in hosts.sh("n1", "crm --preview node standby n1")
 
-    for each in findings(hosts, "tally"):
+    for each in findings(hosts, ("tally",)):
         hosts.sh("n1", f"crm cluster accept {each['id']}")
     assert "behind" not in hosts.sh("n1", "crm --force drill tally")
     hosts.sh("n1", "crm --wait resource stop tally")
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda each: each.unit)
-def test_an_application_has_all_its_data_after_a_move(hosts: Hosts, case: Case) -> None:
-    hosts.sh("n1", f"crm --force protect {case.unit} --as-proposed")
-    hosts.sh("n1", case.write.format("first"))
-    warning = hosts.sh("n1", f"crm --preview resource move {case.unit} n2 2>&1")
-    (left,) = (each for each in findings(hosts, case.unit) if each["code"] == "state-left-behind")
-    assert f"leaves the data in {left['item']} behind on n1" in warning
-
-    hosts.sh("n1", left["remedy"].splitlines()[0].partition(":  ")[2].replace("crm ", "crm --force ", 1))
-    hosts.sh("n1", case.write.format("second"))
+@pytest.mark.parametrize("name", STRANGERS)
+def test_an_application_has_all_its_data_after_a_move(hosts: Hosts, name: str) -> None:
+    stranger = STRANGERS[name]
+    stranger.protect(hosts)
+    stranger.store(hosts, "first")
+    stranger.follow_remedies(hosts)
+    stranger.store(hosts, "second")
     hosts.sh("n1", "logrotate --force /etc/logrotate.conf", None)
-    drill = json.loads(hosts.crm("n1", "--force", "drill", case.unit, "--json", check=False).stdout)
+    drill = json.loads(hosts.crm("n1", "--force", "drill", stranger.service, "--json", check=False).stdout)
     assert not drill["failures"]  # Without an address or a check, its clients are not tested.
-    hosts.sh("n1", case.write.format("third"))
-    assert "behind" not in hosts.sh("n1", f"crm --wait resource move {case.unit} n2 2>&1")
-    wait_for(lambda: all(each in hosts.sh("n2", case.read, None) for each in ("first", "second", "third")), "the data")
-    wait_for(lambda: not findings(hosts, case.unit), "a service without findings")
+    move_with_all(hosts, stranger, "before", "first", "second")
+
+
+def test_the_job_runner_of_mediawiki_follows_its_wiki_and_ends_without_an_outage(hosts: Hosts) -> None:
+    if not (active := hosts.place("apache2.service")):
+        STRANGERS["mediawiki"].protect(hosts)
+        active = "n1"
+    runner = "mediawiki-jobrunner.service"
+
+    def run_of(unit: str) -> str:
+        return hosts.sh(active, f"systemctl show --value --property=InvocationID {unit}")
+
+    server, runs = run_of("apache2"), set[str]()
+
+    def has_ended_twice() -> bool:
+        """Give it work. It ends after 50 jobs, and each new page has a few."""
+        hosts.sh(active, f"for _ in 1 2 3 4 5; do {WIKI} -F action=edit -F title=P$RANDOM -F text=[[File:a.txt]]; done")
+        runs.add(run_of(runner))
+        return len(runs - {""}) > 2
+
+    wait_for(has_ended_twice, "three runs of the runner", 400)
+    assert run_of("apache2") == server and hosts.place(runner) == active
+    assert hosts.sh(hosts.other(active), f"systemctl is-active {runner}", None) != "active"
+    assert not [each for each in strangers.failures(hosts) if re.search("apache2|mediawiki", each)]
+
+
+def test_flows_in_a_file_with_the_name_of_the_host_are_a_finding_until_it_has_a_fixed_name(hosts: Hosts) -> None:
+    stranger, folder = NAMED_AFTER_HOST, "/home/old-red/.node-red"
+    stranger.store(hosts, "old")
+    hosts.sh("n1", "systemctl restart old-red")  # From now on, it only reads its flows.
+    assert f"{folder}/flows_n1.json has the name" in hosts.sh("n1", "crm --force protect old-red --as-proposed")
+    assert f"{folder}/flows_n1.json" in hosts.sh("n1", "crm --preview resource move old-red n2 2>&1")
+
+    fix = """sed -i 's/^module.exports = {/& flowFile: "flows.json",/' settings.js; mv flows_n1.json flows.json"""
+    hosts.sh("n1", f"cd {folder}; {fix}; mv flows_n1_cred.json flows_cred.json; systemctl restart old-red")
+    move_with_all(hosts, stranger, "old")
+
+
+def test_the_writes_of_php_fpm_count_for_the_web_server_in_front_of_it(hosts: Hosts) -> None:
+    site = "curl -fsS --noproxy '*' localhost:8080/"
+    stranger = Stranger(Application("nginx", "", "", {}), f"{site}?add=$KEY", f"{site} | grep -x $KEY")
+    hosts.sh("n1", "crm --force protect nginx --as-proposed")
+    stranger.store(hosts, "first")
+    assert stranger.follow_remedies(hosts) == ["/srv/orders"]
+    move_with_all(hosts, stranger, "first")

@@ -100,6 +100,10 @@ def _as_os_error() -> Iterator[None]:
 class Names(Client):
     """Asks DNS by UDP. dnspython refuses an answer from another address. A resolver's answer counts as a write."""
 
+    def __init__(self, address: str, port: int = 53) -> None:
+        super().__init__(address)
+        self._port = port
+
     def _write(self, key: str) -> None:
         if not self._resolves(key):
             raise OSError(f"{key} is unknown")
@@ -108,7 +112,8 @@ class Names(Client):
         return filter(self._resolves, keys)
 
     def _resolves(self, key: str) -> bool:
-        return bool(dns.query.udp(dns.message.make_query(f"{key}.{DOMAIN}", "A"), self.address, DATAGRAM_S).answer)
+        question = dns.message.make_query(f"{key}.{DOMAIN}", "A")
+        return bool(dns.query.udp(question, self.address, DATAGRAM_S, self._port).answer)
 
 
 class Records(Names):
@@ -126,11 +131,15 @@ class Leases(Names):
     _HEAD = struct.Struct("!4sI8x4s4x4s6s202x4s")
     _hosts = itertools.count(1)
 
+    def __init__(self, address: str, dhcp_port: int = 67) -> None:
+        super().__init__(address)
+        self._dhcp_port = dhcp_port
+
     def _write(self, key: str) -> None:
         host, own = next(self._hosts), {self._NAME: key.encode(), self._SUBNET: IPv4Address("198.18.0.0").packed}
         with socket.socket(type=socket.SOCK_DGRAM) as relay:
             relay.settimeout(DATAGRAM_S)
-            relay.bind((SWITCH_ADDRESS, 67))
+            relay.bind((SWITCH_ADDRESS, self._dhcp_port))
             offer = self._exchange(relay, host, own | {self._TYPE: self._DISCOVER}, self._OFFER)
             self._exchange(relay, host, own | offer | {self._TYPE: self._REQUEST}, self._ACK)
 
@@ -141,7 +150,7 @@ class Leases(Names):
         gateway, hardware = IPv4Address(SWITCH_ADDRESS).packed, b"\2" + host.to_bytes(5)
         head = self._HEAD.pack(b"\1\1\6\1", host, b"", gateway, hardware, bytes((99, 130, 83, 99)))
         body = b"".join(bytes((code, len(value))) + value for code, value in options.items())
-        relay.sendto(head + body + bytes((self._END,)), (self.address, 67))
+        relay.sendto(head + body + bytes((self._END,)), (self.address, self._dhcp_port))
         answer = relay.recv(1500)
         _, number, address, *_ = self._HEAD.unpack_from(answer)
         found, rest = {}, answer[self._HEAD.size :]

@@ -33,7 +33,7 @@ if TYPE_CHECKING:  # It needs the fixtures of the labs, and tests/storage brings
     from hosting.hosts import Hosts
 
 QUIET_S = int(os.environ.get("VIGIL_QUIET_S", "600"))
-_LOOK_EVERY_S = 20
+_LOOK_EVERY_S, _ORDINARY_INTERVAL_S = 20, 4.0
 LEAST_WRITES = 2
 """An application serves if it has acknowledged so many new writes."""
 
@@ -90,27 +90,32 @@ class Driver:
             places = [re.findall(r"--(?:folder|data) \S+", text) for text in (line, each.proposed, each.commands)]
             assert sorted(places[0]) == sorted(places[1 if self._on_volume else 2]), said
 
-    def check_quiet(self) -> None:
-        """Rotate the logs, and let the clients work. Only a mirror with a store may have a finding meanwhile."""
+    def check_quiet(self, use_others: Callable[[], None] = lambda: None) -> None:
+        """Let the clients work, and rotate the logs at the beginning and halfway. No finding may come meanwhile.
+
+        Only a mirror with a store may have some. On a busy host it also falls behind, and says so.
+        """
         if not QUIET_S:
             return
-        with self._step("quiet"):
-            for node in self._hosts.lab.nodes:
-                self._hosts.sh(node, "logrotate --force /etc/logrotate.conf", None)
-            began, oldest_check, found = time.time(), 0.0, set()
+        with self._step("quiet", _ORDINARY_INTERVAL_S):
+            began, oldest_check, found = time.time(), 0.0, dict[tuple[str, ...], str]()
+            rotations = [began + QUIET_S / 2, began]
             while time.time() < began + QUIET_S or oldest_check < began:
+                if rotations and rotations[-1] <= time.time():
+                    rotations.pop()
+                    for node in self._hosts.lab.nodes:
+                        self._hosts.sh(node, "logrotate --force /etc/logrotate.conf", None)
+                use_others()
                 self._await_service(time.time() + _LOOK_EVERY_S)
                 asked, status = time.time(), self._status()
                 ages_s = (each["age_s"] for each in status["checks"] if each["kind"] in ("unit", "database"))
                 oldest_check = asked - max(ages_s)
-                # On a busy host, such a mirror also falls behind, and says so.
                 with_store = {each["subject"] for each in status["findings"] if each["code"] == "store-in-mirror"}
-                found |= {
-                    f"{each['code']}: {each['cause']}"
-                    for each in status["findings"]
-                    if each["severity"] != "notice" and each["subject"] not in with_store
-                }
-        assert not found, found
+                for each in status["findings"]:
+                    self._note_once(f"quiet: {each['severity']} {each['code']} {each['subject']} {each['item']}")
+                    if each["subject"] not in with_store and (each["severity"] != "notice" or not self._on_volume):
+                        found[each["code"], each["subject"], each["item"]] = each["cause"]
+        assert not found, "\n".join(found.values())
 
     def drill(self) -> None:
         names = [each.service for each in self._applications]
@@ -182,13 +187,13 @@ class Driver:
             assert "are equal" in self._hosts.sh(self._active, f"crm data compare {each.service}")
 
     @contextmanager
-    def _step(self, name: str) -> Iterator[None]:
+    def _step(self, name: str, least_interval_s: float = 0) -> Iterator[None]:
         self._steps += 1
         step, stop = f"{name}{self._steps}", threading.Event()
 
         def write(record: Record) -> None:
             name = f"{step}-{record.data.split()[-1]}"
-            for each in recording.record(record.client, name, stop, record.client.interval_s):
+            for each in recording.record(record.client, name, stop, max(least_interval_s, record.client.interval_s)):
                 record.writes.append(each)
 
         with self._inside() as threads:
@@ -286,10 +291,7 @@ class Driver:
         for each in self._status()["findings"]:
             if each["code"] == "store-in-mirror":
                 self._stores.add(each["item"])
-            if (
-                line := f"finding: {each['code']} {each['subject']} {each['item'] or each['cause']}"
-            ) not in self.report:
-                self._note(line)
+            self._note_once(f"finding: {each['code']} {each['subject']} {each['item'] or each['cause']}")
 
     def _await_file(self, node: str, search: str) -> None:
         self._hosts.sh(node, f"timeout 300 sh -c 'until ({search}) 2>/dev/null | grep -q .; do sleep 0.5; done'")
@@ -306,6 +308,10 @@ class Driver:
 
     def _inside(self) -> ThreadPoolExecutor:
         return ThreadPoolExecutor(len(self._records), initializer=self._enter)
+
+    def _note_once(self, line: str) -> None:
+        if line not in self.report:
+            self._note(line)
 
     def _note(self, line: str) -> None:
         self.report.append(line)

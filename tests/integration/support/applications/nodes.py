@@ -15,15 +15,13 @@ from applications.packages import download, installation, settings
 from applications.table import Application
 from crm.shell.lab.layout import Timers
 
+NEEDS = ("root", "namespaces", "systemd", "loop devices", "rsync", "sshd", "apt-get")
 _TIMERS = Timers(keepalive_ms=1000, warntime_ms=4000, deadtime_ms=6000, initdead_ms=20_000)
 
 
 @contextmanager
-def installed(applications: Sequence[Application], *, by_the_page: bool = True) -> Iterator[Hosts]:
-    """Yield a cluster with fencing. The applications run on n1, under systemd alone.
-
-    Without `by_the_page`, the manual has no commands for an application, and its name is that of its unit.
-    """
+def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
+    """Yield a cluster with fencing. The applications run on n1, under systemd alone."""
     with make_labs() as make:
         made = make("apps", systemd=True, forgetting_disks=True, timers=_TIMERS, kind=Hosts)
         assert isinstance(made, Hosts)
@@ -31,7 +29,7 @@ def installed(applications: Sequence[Application], *, by_the_page: bool = True) 
         download(applications, lab.shared)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", lab.shared / "key"], check=True)
         with ThreadPoolExecutor() as threads:
-            list(threads.map(lambda node: _install(made, node, applications, by_the_page), lab.nodes))
+            list(threads.map(lambda node: _install(made, node, applications), lab.nodes))
         for user in (each.user for each in applications if each.user):
             assert made.sh("n1", f"id -u {user}") != made.sh("n2", f"id -u {user}")
         made.wait_formed()
@@ -43,13 +41,13 @@ def installed(applications: Sequence[Application], *, by_the_page: bool = True) 
         yield made
 
 
-def _install(hosts: Hosts, node: str, applications: Sequence[Application], by_the_page: bool) -> None:
+def _install(hosts: Hosts, node: str, applications: Sequence[Application]) -> None:
     hosts.sh(node, f"{settings('node')}\n{settings('ssh')}\n{installation(applications, hosts.lab.shared)}")
     for each in applications:
-        printed = page.commands(each.name, page.When.EACH_NODE) if by_the_page else ""
-        hosts.sh(node, f"{settings(each.service if by_the_page else each.name)}\n{printed}")
+        printed = page.commands(each.name, page.When.EACH_NODE) if each.is_on_page else ""
+        hosts.sh(node, f"{settings(each.service)}\n{printed}\n{each.more_settings}")
     hosts.sh(node, "rm /usr/sbin/policy-rc.d; systemctl daemon-reload")
     if node == "n1":
-        units = (unit for each in applications for unit in (each.units if by_the_page else [each.name]))
+        units = (unit for each in applications for unit in each.units)
         hosts.sh(node, f"systemctl start {' '.join(units)}")
     hosts.sh(node, "sync -f /etc")

@@ -16,7 +16,9 @@ VARIABLES = f"LOGIN={clients.USER} PASSWORD={clients.PASSWORD} DOMAIN={clients.D
 def installation(applications: Sequence[Application], folder: Path) -> str:
     """Return the command that installs the programs. When it is repeated, the packages' scripts see an upgrade."""
     copies = (f"install {folder}/{each.conda}/bin/{each.conda} /usr/local/bin" for each in applications if each.conda)
-    return " && ".join((f"DEBIAN_FRONTEND=noninteractive {_apt(applications, folder)} --no-download", *copies))
+    modules = [f"cp -a {folder}/npm/node_modules /usr/local/lib"] * any(each.npm for each in applications)
+    apt = f"DEBIAN_FRONTEND=noninteractive {_apt(applications, folder)} --no-download"
+    return " && ".join((apt, *copies, *modules))
 
 
 def settings(name: str) -> str:
@@ -37,3 +39,6 @@ def download(applications: Sequence[Application], folder: Path, *more: str) -> N
         subprocess.run(
             ["micromamba", "create", "-qy", "-p", folder / name, "-c", "conda-forge", "--no-deps", name], check=True
         )
+    if modules := {each.npm for each in applications if each.npm}:
+        options = ("--no-audit", "--no-fund", "--no-update-notifier", "--ignore-scripts", "--omit=optional")
+        subprocess.run(["npm", "install", "--prefix", folder / "npm", *options, *modules], check=True)

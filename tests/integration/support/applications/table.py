@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from applications import clients, page
@@ -12,14 +12,20 @@ from applications import clients, page
 @dataclass(frozen=True)
 class Application:
     name: str
-    """Its heading on the page."""
+    """Its heading on the page. If the page has no commands for it, this is the name of its unit."""
     packages: str
     user: str
     """An account that has different ids on the nodes. Empty if Debian fixes the id."""
-    clients: Mapping[str, type[clients.Client]]
+    clients: Mapping[str, Callable[[str], clients.Client]]
     """By the kind of data in the page's table."""
     conda: str = ""
     """A package of conda-forge that has one program of the same name."""
+    npm: str = ""
+    """A package of npm, with its version."""
+    also_starts: str = ""
+    """A unit that it needs, if the page has no commands for it."""
+    more_settings: str = ""
+    """Commands for each node, after its script."""
     cron_mark: str = ""
     """A file that its cron job creates."""
     stores: str = ""
@@ -28,6 +34,10 @@ class Application:
     """A pattern for those that are seldom rewritten. The health may name these, too, but no others."""
     intact: str = ""
     """A command that succeeds if its store is whole."""
+
+    @property
+    def is_on_page(self) -> bool:
+        return bool(self.clients)
 
     @property
     def commands(self) -> str:
@@ -46,6 +56,8 @@ class Application:
 
     @property
     def units(self) -> list[str]:
+        if not self.is_on_page:
+            return [self.name, *self.also_starts.split()]
         return re.findall(r"crm protect (.+?) --", self.commands)[0].split()
 
     @property
