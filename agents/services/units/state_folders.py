@@ -125,9 +125,10 @@ class State:
         return follow[:MAX_PLACES], sorted({dispensable.top_of(each) or each for each in others})[:MAX_PLACES]
 
     def owned(self, users: Iterable[str], known: Collection[str]) -> Iterator[Place]:
-        """Yield the other folders of these users in which files have changed while the unit ran.
+        """Yield the other folders of these users that have data.
 
-        They stand in for an observation before the unit is in the cluster.
+        They stand in for an observation before the unit is in the cluster. An application may only have read its data
+        since its start. Such a folder has a digest, and counts if the nodes differ there.
         """
         for account in filter(None, map(account_of, users)):
             home = account.pw_dir
@@ -135,16 +136,25 @@ class State:
             tops = {*_OF_ACCOUNTS, *([home] if is_unused else ())}
             for path in sorted(each.path for top in tops for each in _entries(top)):
                 is_new = not any(is_within(each, path) or is_within(path, each) for each in known)
-                if is_new and self._is_data(path) and _owner(path) == account.pw_uid and self._has_new_data(path):
-                    why = f"it belongs to {account.pw_name}, and has changed"
-                    yield Place(path, why, written=True, writable=True, chosen_by=[account.pw_name])
+                if not (is_new and self._is_data(path) and _owner(path) == account.pw_uid):
+                    continue
+                why, by = f"it belongs to {account.pw_name}", [account.pw_name]
+                if (changed_s := self._last_change_s(path)) is None:
+                    continue
+                if changed_s > self._started_s:
+                    yield Place(path, f"{why}, and has changed", written=True, writable=True, chosen_by=by)
+                else:
+                    yield Place(
+                        path, why, digest=self._looked_at(path, why, is_firm=False, beside=()).digest, chosen_by=by
+                    )
 
-    def _has_new_data(self, folder: str) -> bool:
+    def _last_change_s(self, folder: str) -> float | None:
+        """Return the time of the newest file with data; None if the folder has none, or is no place for state."""
         is_plain = os.path.realpath(folder) == folder and os.path.isdir(folder) and not self._has_code(folder)
         if not is_plain or is_scratch_name(os.path.basename(folder)) or self._application.follows(folder):
-            return False
+            return None
         files = (found for name, found in self._files(folder, ()) if not dispensable.top_of(name))
-        return any(each.st_size and each.st_mtime > self._started_s for each in files)
+        return max((each.st_mtime for each in files if each.st_size), default=None)
 
     @property
     def running_s(self) -> int:
@@ -189,7 +199,7 @@ class State:
                 and not self._is_scratch(path)
             ):
                 found.add(path[: match.end()] + path[match.end() :].partition("/")[0])
-        tops = {*(each.path for each in places if each.firm or each.writable), *self._own_followed}
+        tops = {*(each.path for each in places if each.firm or each.writable or each.chosen_by), *self._own_followed}
         files = (one for top in filter(self._is_data, tops) for one in host_names.files_in(top, word, self._started_s))
         found |= {each for each in files if not (_is_below(each, found) or self._is_log(each))}
         return sorted(found)[:MAX_PLACES]

@@ -42,6 +42,8 @@ def test_ordinary_use_raises_no_needless_finding(capsys: pytest.CaptureFixture[s
     with nodes.installed([*of_the_page, *(each.application for each in STRANGERS.values())]) as hosts:
         hosts.configure("property spare-check-interval=2min")
         driver = Driver(hosts, of_the_page, partial(enter_network, hosts.lab))
+        # Here the proposal for Apache has MediaWiki, too.
+        Driver(hosts, [each for each in of_the_page if each.service != "apache2"], lambda: None).check_proposals()
         driver.protect()
         for each in STRANGERS.values():
             each.protect(hosts)

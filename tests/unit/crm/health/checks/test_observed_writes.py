@@ -82,7 +82,7 @@ def test_files_with_a_date_are_logs_only_beside_the_log_that_is_rotated(disk):
 
 
 @pytest.mark.needs("root")
-def test_before_any_observation_the_changed_folders_in_the_home_of_its_user_are_found(disk, monkeypatch):
+def test_before_any_observation_the_folders_in_the_home_of_its_user_are_found(disk, monkeypatch):
     account = pwd.struct_passwd(("shop", "x", USER, USER, "", str(disk / "own"), ""))
     monkeypatch.setattr(state_folders, "account_of", {"shop": account}.get)
     monkeypatch.setattr(state_folders.State, "_started_s", 1000)
@@ -91,7 +91,10 @@ def test_before_any_observation_the_changed_folders_in_the_home_of_its_user_are_
     os.utime(disk / "own/old/file", (0, 0))
     link(disk / "own/elsewhere", folder(disk / "secret"))
     found = state_folders.State(application(), []).owned(["shop", "missing"], [])
-    assert [(each.path, each.chosen_by) for each in found] == [(f"{disk}/own/.flows", ["shop"])]
+    assert [(each.path, each.chosen_by, each.writable, bool(each.digest)) for each in found] == [
+        (f"{disk}/own/.flows", ["shop"], True, False),
+        (f"{disk}/own/old", ["shop"], False, True),
+    ]
     made(disk / "own/.bash_history")
     assert not list(state_folders.State(application(), []).owned(["shop"], []))
 
