@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from agents.common import secrecy
 from agents.common.foreign_text import command_line
 from agents.common.ipc.errors import ApiError
+from agents.providers.table import FENCE_AGENT
 from crm.admin.commands.costs import Cost, Kind, sentences
 from crm.admin.commands.nodes import Fence
 from crm.admin.verbs import quorum
@@ -66,6 +67,7 @@ def of(request: Request, plan: Plan, *, test: bool, accepted: Collection[Cost] =
         partial(write, plan) if plan.statements else None,
         partial(_prove, plan, test=test),
         plan.warnings,
+        settled=frozenset(("lacking-secret",) if request.way.is_rented else ()),  # A step stores it.
     )
 
 
@@ -104,7 +106,7 @@ def _try(trial: Trial, refused: frozenset[Kind], run: Run) -> None:
     except ApiError as error:
         raise NotPossible(failed, [error.message]) from None
     tell(f"ok: {node} went down, and no other node.")
-    _await_return(target, node, tell)
+    _await_return(target, node, tell, is_rented=trial.agent == FENCE_AGENT)
     if _incarnation(target, node) in (before, None):
         raise NotPossible(
             failed, [f"{node} was silent, but has not restarted. Does the device power its network switch?"]
@@ -117,10 +119,12 @@ def _incarnation(target: Target, node: str) -> int | None:
     return next((int(each["incarnation"]) for each in members if each["name"] == node), None)
 
 
-def _await_return(target: Target, node: str, tell: Tell) -> None:
+def _await_return(target: Target, node: str, tell: Tell, *, is_rented: bool) -> None:
+    advice = "look at it in the provider's console" if is_rented else "set its BIOS to start when the power returns"
+
     def absent() -> str:
         back = any(each["name"] == node and each["state"] == "online" for each in target.call("status")["nodes"])
-        return "" if back else f"{node} starts again. If it stays off, set its BIOS to start when the power returns."
+        return "" if back else f"{node} starts again. If it stays off, {advice}."
 
     if catching_up.wait(absent, fencing.RETURN_S, tell):
         raise NotPossible(f"{node} has not come back. Start it, and repeat the set-up")
