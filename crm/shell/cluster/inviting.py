@@ -4,11 +4,13 @@ and the keys."""
 from __future__ import annotations
 
 import sys
+import time
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
+from agents.common.ipc.errors import UNAVAILABLE, ApiError
 from crm.shell.cluster import nodes
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
@@ -102,8 +104,16 @@ def _electorate(shell: Shell) -> dict[str, Any] | None:
 
     if not daemons.answers(shell.live):
         return None
-    standing: dict[str, Any] = shell.live.call("messaging.query", name="quorum").get("standing") or {}
-    return standing.get("roll")
+    deadline = time.monotonic() + daemons.START_LIMIT_S
+    while True:
+        try:
+            standing: dict[str, Any] = shell.live.call("messaging.query", name="quorum").get("standing") or {}
+        except ApiError as error:  # Right after `crm cluster init`, messaging may still be starting.
+            if error.code != UNAVAILABLE or time.monotonic() > deadline:
+                raise
+            time.sleep(daemons.POLL_S)
+        else:
+            return standing.get("roll")
 
 
 def _secrets(shell: Shell) -> dict[str, dict[str, str]]:

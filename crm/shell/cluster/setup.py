@@ -358,9 +358,19 @@ def joining(source: str, keys: str, node: str, to: Path, key_path: Path | None, 
     config = replace(config, key_file=str(place))
     check_address(config)
     files = [File(to, configuration.render(config), 0o644), File(place, key_text, 0o600)]
+    over = [*extra.secrets, *_first_state(config, extra.electorate)]
     if extra.certificate:
-        files.append(File(Path(config.quorum.tie_breaker.certificate), extra.certificate, 0o600))
-    return Joining(config, tuple(files), (*extra.secrets, *_first_state(config, extra.electorate)))
+        certificate = File(Path(config.quorum.tie_breaker.certificate), extra.certificate, 0o600)
+        # The arbiter tells people to copy it to each node.
+        (over if _is_there(certificate) else files).append(certificate)
+    return Joining(config, tuple(files), tuple(over))
+
+
+def _is_there(file: File) -> bool:
+    """Return whether a file has this text already. A copy may have other line ends."""
+    with contextlib.suppress(OSError):
+        return file.path.read_bytes().split() == file.data.split()
+    return False
 
 
 def _with_own_settings(config: configuration.Config, to: Path) -> configuration.Config:

@@ -378,3 +378,19 @@ def test_a_key_can_be_added_but_not_replaced_while_the_daemons_run(
     assert start([*words, "--force"]) == 1
     assert start([*words, "--add"]) == 0
     assert sorted(keyring.load(tmp_path / "keys").keys) == [1, 2]
+
+
+def test_a_node_that_has_the_arbiters_certificate_already_joins(tmp_path: Path) -> None:
+    first, certificate = tmp_path / "n1", tmp_path / "arbiter.pem"
+    assert init(first, "--arbiter", "10.0.0.9", "--arbiter-certificate", str(certificate)) == 0
+
+    def join(sent: str) -> None:
+        given = (str(first / "vigil.toml"), str(first / "keys"), "n2", tmp_path / "vigil.toml", tmp_path / "keys")
+        found = setup.joining(*given, setup.Extra(certificate=sent))
+        setup.write_all(found.files, over=[each for each in found.over if each.path == certificate])
+
+    certificate.write_text("the same\r\n")
+    with pytest.raises(ShellError, match="exists already"):
+        join("another\n")
+    join("the same\n")
+    assert mode_of(certificate) == 0o600
