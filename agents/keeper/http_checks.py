@@ -1,31 +1,20 @@
 """Answers the HTTP checks of load balancers, on the paths that Patroni's manual describes.
 
 The keeper hands over a snapshot after each round, and one thread answers from it. An old snapshot counts as a dead
-server. That thread waits for no client. If too many are connected, the oldest of the busiest address has to go. So slow
-clients cannot keep a load balancer from its answer.
+server.
 """
 
 from __future__ import annotations
 
-import json
 import re
-import selectors
-import socket
 import threading
 import time
-from collections import Counter
-from contextlib import suppress
-from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final, NamedTuple
 from urllib.parse import parse_qs, urlsplit
 
-CLIENT_S: Final = 2.0
-"""Time for a client's whole request."""
-MAX_CLIENTS: Final = 256
-"""Number of unfinished requests. The keeper's own select() needs descriptors below 1024."""
-MAX_REQUEST_BYTES: Final = 16 << 10
-_BACKLOG: Final = 4096
+from agents.common.net.check_server import CheckServer, respond
+
 _UNITS: Final = {"": 1, "b": 1, "kb": 1 << 10, "mb": 1 << 20, "gb": 1 << 30, "tb": 1 << 40}
 
 
@@ -83,30 +72,9 @@ def answer(target: str, seen: Snapshot) -> HTTPStatus:
 
 def response(received: bytes, seen: Snapshot) -> bytes | None:
     """Return the response to the beginning of a request; None while its head is incomplete."""
-    complete = re.search(rb"\n\r?\n", received)
-    if not complete and len(received) < MAX_REQUEST_BYTES:
-        return None
-    line = re.match(r"\s*([A-Z]+) +(\S+)(?: +HTTP/1\.\d)? *\r?\n", received.decode("latin-1"))
-    method, body = line[1] if line else "", b""
-    if not complete:
-        status = HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE if line else HTTPStatus.REQUEST_URI_TOO_LONG
-    elif not line:
-        status = HTTPStatus.BAD_REQUEST
-    elif method not in ("GET", "HEAD", "OPTIONS"):
-        status = HTTPStatus.NOT_IMPLEMENTED
-    else:
-        status, role = answer(line[2], seen), "primary" if seen.primary else "replica" if seen.replica else "none"
-        if method != "OPTIONS":
-            body = json.dumps({"role": role, "timeline": seen.timeline, "lag_bytes": seen.lag_bytes}).encode()
-    head = f"HTTP/1.0 {status:d} {status.phrase}\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
-    return f"{head}\r\n\r\n".encode() + (body if method == "GET" else b"")
-
-
-@dataclass
-class _Client:
-    address: str
-    until_s: float
-    received: bytes = b""
+    role = "primary" if seen.primary else "replica" if seen.replica else "none"
+    facts = {"role": role, "timeline": seen.timeline, "lag_bytes": seen.lag_bytes}
+    return respond(received, lambda target: answer(target, seen), facts)
 
 
 class HttpChecks:
@@ -115,13 +83,7 @@ class HttpChecks:
     def __init__(self, host: str, port: int, valid_s: float) -> None:
         self._valid_s = valid_s
         self._shown = Snapshot(), 0.0
-        self._clients: dict[socket.socket, _Client] = {}
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        both = family == socket.AF_INET6 and socket.has_dualstack_ipv6()
-        self._listener = socket.create_server((host, port), family=family, backlog=_BACKLOG, dualstack_ipv6=both)
-        self._listener.setblocking(False)
-        self._selector = selectors.DefaultSelector()
-        self._selector.register(self._listener, selectors.EVENT_READ, self._listener)
+        self._server = CheckServer(host, port, lambda received: response(received, self.seen))
         threading.Thread(target=self._serve, daemon=True).start()
 
     def show(self, seen: Snapshot) -> None:
@@ -134,38 +96,4 @@ class HttpChecks:
 
     def _serve(self) -> None:
         while True:
-            for key, _ in self._selector.select(CLIENT_S / 4 if self._clients else None):
-                if key.data is self._listener:
-                    self._accept()
-                elif key.data in self._clients:
-                    self._read(key.data)
-            now_s = time.monotonic()
-            for connection in [each for each, client in self._clients.items() if client.until_s < now_s]:
-                self._close(connection)
-
-    def _accept(self) -> None:
-        try:
-            connection, (address, *_) = self._listener.accept()
-        except OSError:
-            return
-        if len(self._clients) >= MAX_CLIENTS:
-            [(busiest, _)] = Counter(each.address for each in self._clients.values()).most_common(1)
-            self._close(next(each for each, client in self._clients.items() if client.address == busiest))
-        connection.setblocking(False)
-        self._clients[connection] = _Client(address, time.monotonic() + CLIENT_S)
-        self._selector.register(connection, selectors.EVENT_READ, connection)
-
-    def _read(self, connection: socket.socket) -> None:
-        client = self._clients[connection]
-        with suppress(OSError):  # The client has hung up.
-            more = connection.recv(MAX_REQUEST_BYTES)
-            client.received += more or b"\n\n"  # A client may end its side in the place of the empty line.
-            if (found := response(client.received, self.seen)) is None:
-                return
-            connection.send(found)  # It is smaller than any buffer.
-        self._close(connection)
-
-    def _close(self, connection: socket.socket) -> None:
-        del self._clients[connection]
-        self._selector.unregister(connection)
-        connection.close()
+            self._server.serve()

@@ -11,7 +11,8 @@ import pytest
 
 from agents.common.formats import postgresql_settings, replica_status
 from agents.common.formats.replica_status import ReplicaStatus
-from agents.keeper.http_checks import MAX_CLIENTS, MAX_REQUEST_BYTES, HttpChecks, Snapshot, answer, response
+from agents.common.net.check_server import MAX_CLIENTS, MAX_REQUEST_BYTES
+from agents.keeper.http_checks import HttpChecks, Snapshot, answer, response
 
 SERVERS = {
     "p": Snapshot(primary=True),
