@@ -65,6 +65,7 @@ _ROWS = {
     "providers": "agents/providers crm/shell/lab/provider docs/recipes/hetzner.md docs/recipes/aws.md",
     "labs contracts applications hosting storage": "agents/runner/containers agents/runner/repair",
     "storage": "agents/storage crm/workflows/protect/data",
+    "providers labs": "agents/network/names agents/network/probe_port.py crm/workflows/protect/access",
     "recipes": "agents/network crm/health/metrics",
     "labs recipes packages": "crm/workflows/migration",
     "packages debian-13 dist": "install crm/shell/installation pyproject.toml setup.py constraints.txt",

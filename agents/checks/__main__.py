@@ -18,6 +18,7 @@ _MODULES: Final = {
     Topic.MACHINE: "agents.services.guests.checks",
     Topic.DOMAIN: "agents.services.guests.checks",
     Topic.CONTAINER: "agents.services.guests.checks",
+    Topic.NAME: "agents.network.names.checks",
     Topic.DATABASE: "agents.databases.checks",
 }
 """Each has a function with the name of the topic. They lie in higher layers, so they are loaded by name."""

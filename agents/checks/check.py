@@ -31,6 +31,7 @@ class Topic(StrEnum):
     """A machine with the agent VirtualDomain."""
     CONTAINER = "container"
     DATABASE = "database"
+    NAME = "name"
     ROOM = "room"
     CLIENT = "client"
     HOLDER = "holder"

@@ -27,6 +27,7 @@ class Unmet(StrEnum):
     NO_NETWORK = "no-network"
     ADDRESS_TAKEN = "address-taken"
     NAME_UNKNOWN = "name-unknown"
+    NAME_STUCK = "name-stuck"
     BAD_SETTING = "bad-setting"
     TEST_FAILED = "test-failed"
     STATE_STAYS = "state-stays"

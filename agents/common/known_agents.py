@@ -39,6 +39,7 @@ class Kind(StrEnum):
     """A unit or an init script. The resource's type names it, so no row has this claim."""
     # Only one node of the cluster may have these.
     ADDRESS = "address"
+    DNS_NAME = "dns-name"
     MACHINE = "machine"
     """A virtual machine, by its name or by the path of its definition."""
     DEVICE = "device"
@@ -119,6 +120,8 @@ class Row(NamedTuple):
     """Several nodes may have its address at once."""
     by_provider: bool = False
     """A provider's API moves its address. That need not be in a network of the node, and ARP says nothing about it."""
+    leads_clients: bool = False
+    """It shows clients or their load balancer the node that serves, where no address moves."""
 
     @property
     def name(self) -> str:
@@ -212,12 +215,21 @@ ROUTED_ADDRESS: Final = Row(
 CLOUD_ADDRESS: Final = Row("CloudAddress", "vigil", _IP, holds_data=False, by_provider=True)
 ADDRESSES: Final = Row("Addresses", "vigil", (Claim(Kind.ADDRESS, ("addresses",), is_list=True),), holds_data=False)
 NOTIFY: Final = Row("Notify", "vigil", references=(Reference("checks", "it ignores that check"),), holds_data=False)
+PROBE_PORT: Final = Row(
+    "ProbePort",
+    "vigil",
+    (Claim(Kind.CHECK_PORT, ("port",), within=("address",)),),
+    holds_data=False,
+    leads_clients=True,
+)
+DNS_NAME: Final = Row("DNSName", "vigil", (Claim(Kind.DNS_NAME, ("name",)),), holds_data=False, leads_clients=True)
 ROUTE: Final = Row("Route")
 _OWN: Final = (
     *(POSTGRESQL, MARIADB, FOLDERS, METER, SERVICE_CHECK, MACHINE, CONTAINER, DIRECTOR, ROUTING, ROUTED_ADDRESS),
     ADDRESSES,
     CLOUD_ADDRESS,
     VOLUME,
+    *(PROBE_PORT, DNS_NAME),
     Row("Check", "vigil", holds_data=False, sets_attributes=True),
     Row("DLM", "vigil", units=("dlm",), needs_corosync=True),
     Row("Dummy", "vigil", migrates=True),

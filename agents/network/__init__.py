@@ -1,4 +1,5 @@
 """The agents for load balancers (`director`), routed addresses (`routing`), VRRP (`vrrp`) and providers (`cloud`).
 
-The packages are independent. Read `director.agent` first.
+`names` and `probe_port` lead clients to a service where no address moves. The packages are independent.
+Read `director.agent` first.
 """

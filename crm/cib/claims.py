@@ -105,6 +105,8 @@ def words(text: str) -> list[str]:
 def _spelled(kind: Kind, text: str) -> str:
     if kind is Kind.ADDRESS:
         return spell_address(text)
+    if kind is Kind.DNS_NAME:
+        return text.lower().removesuffix(".")
     if kind in PORTS:
         return text.lstrip("0")  # The port 0 means none.
     return posixpath.normpath("/" + text.lstrip("/")) if kind in _PATHS and text.startswith("/") else text

@@ -87,6 +87,7 @@ _ADDED: Final[Mapping[str, tuple[str, ...]]] = {
         *_members("ocf:vigil:ServiceCheck", "maintenance_time"),
     ),
     "0.6.0": (
+        *_agents("DNSName ProbePort"),
         _ESCAPED_FOLDER,
         "stonith:fence_vigil_cloud",
         *_agents("CloudAddress"),

@@ -71,6 +71,10 @@ class Code(StrEnum):
     ROUTE_UNCONFIRMED = "route-unconfirmed"
     ROUTE_WITHDRAWN = "route-withdrawn"
     ROUTER_SESSION_DOWN = "router-session-down"
+    NAME_CONFIRMED = "name-confirmed"
+    NAME_UNCONFIRMED = "name-unconfirmed"
+    NAME_WRONG = "name-wrong"
+    NAME_STUCK = "name-stuck"
 
     NODE_LOST = "node-lost"
     NODE_OFFLINE = "node-offline"
@@ -221,6 +225,13 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.ROUTE_UNCONFIRMED: Row(Impact.CLIENTS, Heading.ROUTES, Evidence.INSTANCE, becomes=(Code.ROUTE_WITHDRAWN,)),
     Code.ROUTE_WITHDRAWN: _outage(Heading.ROUTES, Evidence.INSTANCE, becomes=(Code.ROUTE_UNCONFIRMED,)),
     Code.ROUTER_SESSION_DOWN: Row(Impact.FAILOVER, Heading.ROUTES, Evidence.SESSIONS),
+    # DNS names
+    Code.NAME_CONFIRMED: Row(Impact.OTHER, Heading.CLIENTS, remedy=NOTHING),
+    Code.NAME_UNCONFIRMED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE, becomes=(Code.NAME_WRONG,)),
+    Code.NAME_WRONG: _outage(Heading.CLIENTS, Evidence.SERVICE, becomes=(Code.NAME_UNCONFIRMED,)),
+    Code.NAME_STUCK: Row(
+        Impact.FAILOVER, Heading.FAILOVER, Evidence.SERVICE, becomes=(Code.NAME_UNCONFIRMED, Code.NAME_WRONG)
+    ),
     # nodes
     Code.NODE_LOST: _absence(remedy=_DOCTOR),
     Code.NODE_OFFLINE: _absence(patience=Patience.LONG, update=InUpdate.STOPS),

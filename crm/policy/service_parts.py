@@ -91,7 +91,7 @@ def _of_volume(cib: _Element, settings: Reader, clone: str, top_of: Mapping[str,
 
 def _is_address(settings: Reader, top: _Element) -> bool:
     rows = (claims.row_of(settings, each) for each in top.iter("primitive"))
-    return all(row.claim(Kind.ADDRESS) and not row.holds_data for row in rows)
+    return all((row.claim(Kind.ADDRESS) or row.leads_clients) and not row.holds_data for row in rows)
 
 
 def outside(cib: _Element, names: Iterable[str]) -> list[str]:

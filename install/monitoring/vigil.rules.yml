@@ -88,7 +88,7 @@ groups:
         annotations:
           summary: "Several sites have the ticket {{ $labels.ticket }}"
           description: "Its services may run twice. Revoke it at all sites but one."
-          runbook: "crm help recipes/two-sites"
+          runbook: "crm help recipes/tickets"
 
       - alert: NoMetrics
         expr: up{job=~"vigil.*"} == 0 or (up == 0 and on (job, instance) last_over_time(vigil_info[1d]))

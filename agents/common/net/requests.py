@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Final
 
@@ -64,15 +64,26 @@ def dns_question(number: int, labels: Sequence[bytes], kind: int) -> bytes:
     return struct.pack("!6H", number, 0x0100, 1, 0, 0, 0) + name + struct.pack("!2H", kind, 1)
 
 
-def command(words: Sequence[str], timeout_s: float) -> tuple[int, str]:
-    """Run a command. Return its exit code, and its problem unless the code is 0."""
+def command(
+    words: Sequence[str], timeout_s: float, environment: Mapping[str, str] | None = None, *, detach: bool = True
+) -> tuple[int, str]:
+    """Run a command. Return its exit code, and its problem unless the code is 0.
+
+    Without `detach`, it stays in the session of the caller, and only gets a process group of its own.
+    """
     with subprocess.Popen(
-        words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
+        words,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        env=environment,
+        start_new_session=detach,
+        process_group=None if detach else 0,
     ) as process:
         try:
             out, err = process.communicate(timeout=timeout_s)
         except subprocess.TimeoutExpired:
-            # The whole session is killed. A program that the shell started would otherwise keep the pipes open.
+            # The whole group is killed. A program that the shell started would otherwise keep the pipes open.
             os.killpg(process.pid, 9)
             raise
     if not (code := process.returncode):

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from agents.common.ipc.errors import ApiError
 from crm.admin.editing.configuration import Configuration
-from crm.console.forms import needs, volumes
+from crm.console.forms import access, needs, volumes
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.workflows.driver.plan import Work
@@ -39,6 +41,7 @@ def protect(source: Source) -> Form:
                 needs.wish(changes),
                 changes.get("test", "").strip() or None,
             )
+            wish = replace(wish, access=access.wish(changes))
             return proposal.plan(source.target, configuration, wish, data, accepted=changes.get("proposal") == "yes")
         except ApiError as error:
             raise ValueError(error.message) from None
@@ -86,6 +89,7 @@ def protect(source: Source) -> Form:
         Field("test", "Test of settings", help="Each node runs it when they change", hint="such as shop --check"),
         Field("no-folders", "No longer copy", help="Each node keeps the files that it has"),
         *needed[1:],
+        *access.FIELDS,
     )
     text = "A running unit is not restarted. For a protected unit, empty fields change nothing."
     return Form("Protect an application", text, (Section("", first, more),), write, True)

@@ -149,6 +149,8 @@ def _thing(claim: claims.Claimed, given: dict[str, str], machines: set[str]) -> 
         # With `auto`, a file names the arrays. `force_clones` is for a clustered array.
         case Kind.ARRAY if claim.value != "auto" and "force_clones" not in given:
             return Thing("array", f"the array {claim.value}", "its data is destroyed", same=_resolved(claim.value))
+        case Kind.DNS_NAME:
+            return Thing("dns-name", f"the DNS name {claim.value}", "it changes back and forth", same=claim.value)
         case Kind.POOL:
             return Thing("pool", f"the pool {claim.value}", "its data is destroyed", same=claim.value)
     return None

@@ -71,7 +71,7 @@ def foreign_places(document: _Element, node: str, services: Collection[str]) -> 
 
 class _Site:
     def __init__(self, document: _Element, node: str) -> None:
-        self._settings = Reader.agreed(document)
+        self._settings, self._node = Reader.agreed(document), node
         tops = (each for each in document.iterfind("configuration/resources/*") if each.tag != "bundle")
         self.services = {top.get("id", ""): list(self._parts(top, node)) for top in tops}
         parts = [part for each in self.services.values() for part in each]
@@ -107,6 +107,8 @@ class _Site:
             yield inspection
         if inspection or written or mounts:
             yield Check(Topic.ROOM, part.id, {"written": written, "mounts": mounts})
+        if part.row is known_agents.DNS_NAME and part.is_original:
+            yield Check(Topic.NAME, part.id, {"parameters": part.parameters, "node": self._node})
         if part.row is known_agents.ADDRESSES and not part.claimed(Kind.ADDRESS):  # It has only routes and rules.
             yield Check(Topic.HOLDER, part.id, {"addresses": []})
         # The first address of a list stands for the service.
@@ -190,7 +192,9 @@ class _Site:
         group = (each for each in self.services[part.top] if each is part or not each.claimed(Kind.ADDRESS))
         parts = [each for each in (*group, *own) if not each.is_cloned or _has_clients(each)]
         ports = [int(port) for each in parts for port in each.claimed(Kind.PORT) if port.isdecimal()]
-        servers = [each for each in parts if not (each.unit or each.claimed(Kind.PORT, Kind.ADDRESS))]
+        servers = [
+            each for each in parts if not (each.unit or each.row.leads_clients or each.claimed(Kind.PORT, Kind.ADDRESS))
+        ]
         common = {"ip": str(ip), "parts": [each.id for each in parts]}
         # With more parameters, a person has chosen the place of the address.
         is_routed = part.row.anycast or part.row.by_provider

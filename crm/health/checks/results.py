@@ -30,6 +30,7 @@ _PREVENT_A_START: Final = frozenset(
         *(Unmet.PATH_MISSING, Unmet.PATH_UNUSABLE, Unmet.SOFTWARE_MISSING, Unmet.ACCOUNT_MISSING),
         *(Unmet.UNIT_UNUSABLE, Unmet.HOST_UNFIT, Unmet.PORT_TAKEN, Unmet.NO_NETWORK, Unmet.TEST_FAILED),
         *(Unmet.PORT_CLOSED, Unmet.PROVIDER_UNUSABLE),
+        Unmet.NAME_STUCK,
     )
 )
 _OF_THE_SERVICE: Final = (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER, Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NO_RIGHT)

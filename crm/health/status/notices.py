@@ -28,6 +28,7 @@ from crm.health.status import (
     last_node,
     maintenance_pages,
     members,
+    names,
     promotion,
     routes,
     spare,
@@ -94,6 +95,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
         promotion.read(state, {each.subject for each in found if each.code in ROWS[Code.NO_PROMOTABLE_STANDBY].becomes})
     )
     found.extend(routes.read(state))
+    found.extend(names.read(state))
     found.extend(maintenance_pages.read(state))
     found.extend(_slow_stops(state))
     found.extend(blocked_shutdown.read(state, about, [each for each in found if each.code is Code.FENCING_WAITS]))

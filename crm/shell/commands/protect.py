@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -80,6 +81,24 @@ _Test = Annotated[
     str | None, typer.Option("--test", metavar="COMMAND", help="Each node tests changed settings with it. '': none.")
 ]
 _NoNeeds = Annotated[_Words, typer.Option("--no-needs", metavar="SERVICE", help="No longer need it. Repeatable.")]
+_ProbePort = Annotated[
+    str, typer.Option("--probe-port", metavar="PORT", help="Only the node that serves answers there. none: remove it.")
+]
+_DnsName = Annotated[
+    str, typer.Option("--dns-name", metavar="NAME", help="A name that leads to the node that serves. none: remove it.")
+]
+_DnsAddresses = Annotated[
+    _Words, typer.Option("--dns-address", metavar="NODE=ADDRESS", help="Where clients reach a node. Repeatable.")
+]
+_DnsKey = Annotated[str, typer.Option("--dns-key", metavar="FILE", help="The output of tsig-keygen or keymgr -t.")]
+_DnsServers = Annotated[
+    _Words,
+    typer.Option("--dns-server", metavar="SERVER", help="It takes the updates. Default: that of the SOA record."),
+]
+_DnsTtl = Annotated[str, typer.Option("--dns-ttl", metavar="SECONDS", help="The record's TTL. Default: 30.")]
+_DnsCommand = Annotated[
+    str, typer.Option("--dns-command", metavar="COMMAND", help="It writes the record instead, and runs as root.")
+]
 
 
 @app.command()
@@ -114,16 +133,25 @@ def protect(
     data: _Data = None,
     data_size: _DataSize = "",
     data_device: _DataDevice = None,
+    probe_port: _ProbePort = "",
+    dns_name: _DnsName = "",
+    dns_addresses: _DnsAddresses = None,
+    dns_key: _DnsKey = "",
+    dns_servers: _DnsServers = None,
+    dns_ttl: _DnsTtl = "",
+    dns_command: _DnsCommand = "",
 ) -> None:
     """Keep systemd units, a virtual machine or a container running.
 
     Checks every node, proposes the folders and units that belong to it, takes running units over without a restart, and
     asks the address from another node. Repeat it to check or change the service. crm unprotect gives it back. With only
-    options for folders, needs and --test, UNIT can be any resource.
+    options for folders, needs, the probe port, DNS and --test, UNIT can be any resource.
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
     from agents.services.guests.facts import CONTAINER, MACHINE
+    from crm.shell.fencing_setup import text_of
+    from crm.workflows.protect.access.request import AccessRequest
     from crm.workflows.protect.data.request import DataRequest
     from crm.workflows.protect.folders.request import FolderRequest
     from crm.workflows.protect.guests.request import GuestRequest
@@ -137,9 +165,12 @@ def protect(
     stored = DataRequest.of(data or (), data_size, data_device or (), source)
     source = "" if data and not folders else source
     files = FolderRequest.of(folders or (), no_folders or (), exclude or (), reload_on or (), reload_with, source)
+    records, servers = _all(dns_addresses), _all(dns_servers)
+    access = AccessRequest(probe_port, dns_name, records, servers, dns_ttl, dns_command, text_of(dns_key), dns_key)
     options = _pairs(publish=publish, volume=volume, env=env)
     _refuse(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
+        (access.words and not units, "a probe port and a name come in a second step:  crm protect RESOURCE OPTIONS"),
         (data and vm, "--data is only for units and containers"),
         (name and not units, "--name is only for units"),
         ((checks or no_check) and vm, "--check and --no-check are only for units and containers"),
@@ -148,11 +179,11 @@ def protect(
         (live is not None and not vm, "--live and --no-live need --vm"),
         (ip and vm, "a virtual machine sets its own address; expected no --ip"),
     )
-    needed = NeedsRequest(*(tuple(each or ()) for each in (needs, restart_with, beside, no_needs)))
-    address, places, agent = ip[0] if ip else "", tuple(nodes or ()), MACHINE if vm else CONTAINER
+    needed = NeedsRequest(*(map(_all, (needs, restart_with, beside, no_needs))))
+    address, places, agent = ip[0] if ip else "", _all(nodes), MACHINE if vm else CONTAINER
     wanted = () if no_check else tuple(checks) if checks else None
     wish = (
-        ProtectRequest.of(units, address, wanted, name, places, files, needed, test)
+        replace(ProtectRequest.of(units, address, wanted, name, places, files, needed, test), access=access.checked())
         if units
         else GuestRequest(agent, vm or container, places, live, address, image, options, needed, wanted)
     )
@@ -164,6 +195,10 @@ def _refuse(*mistakes: tuple[object, str]) -> None:
     for is_made, text in mistakes:
         if is_made:
             raise ShellError(text)
+
+
+def _all(words: _Words) -> tuple[str, ...]:
+    return tuple(words or ())
 
 
 def _pairs(**options: _Words) -> tuple[tuple[str, str], ...]:

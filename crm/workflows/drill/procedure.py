@@ -33,7 +33,7 @@ from crm.policy.model import ClusterState, FailedOp
 from crm.policy.reasons.facts import without_stamps
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.related import related
-from crm.workflows.drill import lease, questions, written
+from crm.workflows.drill import lease, names, questions, written
 from crm.workflows.drill.drilled_service import refusal
 from crm.workflows.drill.lease import Lease
 from crm.workflows.drill.plan import Drill, behind, check_ready, not_allowed
@@ -242,6 +242,9 @@ class _Procedure:
         def silence() -> str:
             nonlocal proof
             state = self._look(node)
+            if problem := names.lacking(state, self._subject):
+                self._silent_s[node] = time.monotonic() - began
+                return problem
             for each in asked:
                 self._renew()
                 if problem := each.problem(self._target, other):
@@ -256,17 +259,19 @@ class _Procedure:
             self._look(node)
             return "staying"
 
-        left = catching_up.wait(silence, self._times.answer_s)
+        has_names = bool(names.of(self._look(node), self._subject))
+        left = catching_up.wait(silence, self._times.answer_s + names.SPREAD_S * has_names)
         if stay_s and not left:
             catching_up.wait(staying, stay_s)
             left = silence()
         if left or self._subject.place(self._look(node)) != node:
             raise _Ended(Outcome.FAILED, left or f"it has not stayed there. See:  crm events {self._name}")
-        self._remarks += proof.remarks
+        seen = names.of(self._look(node), self._subject)
+        self._remarks += (*proof.remarks, *names.doubts(seen))
         answered = tuple(map(str, asked))
         outcome = Outcome.SERVED if proof.clients is Grade.PROVEN else Outcome.UNTESTED
         is_client = any(each.is_a_clients for each in asked)
-        visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered)
+        visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered, ttl_s=names.ttl_s(seen))
         return replace(visit, passed=proof.passed, untested=proof.untested, is_asked=is_client or bool(proof.passed))
 
     def _look(self, node: str = "") -> ClusterState:
@@ -352,8 +357,8 @@ class _Procedure:
         ]
         place = self._subject.place(state := state_of(self._target))
         gaps = self._gaps(state)
-        measured = [replace(each, gap_s=gaps.get(each.node)) for each in visits]
-        back = back and replace(back, gap_s=gaps.get(back.node))
+        measured = [each.with_gap(gaps.get(each.node)) for each in visits]
+        back = back and back.with_gap(gaps.get(back.node))
         visited = [each.node for each in visits if each.outcome is not Outcome.UNTRIED]
         left_behind, unobserved = written.judge(self._target, self._subject, drill.home, visited)
         tried, open_points = (*measured, *drill.untried), (*unproven, *unobserved)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any
 
@@ -26,7 +26,7 @@ class Visit:
     """What has happened on one node. `reason`: why it has failed, or was not tried.
 
     `gap_s`: how long clients were not served because of this move; None if that is unknown. After a failure it
-    includes the way back.
+    includes the way back. It includes `ttl_s`, for which resolvers may keep the old address of a DNS name.
     """
 
     node: str
@@ -40,9 +40,15 @@ class Visit:
     untested: tuple[str, ...] = ()
     is_asked: bool = True
     """False if only the monitors have judged the service."""
+    ttl_s: int = 0
+
+    def with_gap(self, measured_s: float | None) -> Visit:
+        return replace(self, gap_s=None if measured_s is None else round(measured_s + self.ttl_s, 1))
 
     def sentence(self, service: str, *, back: bool = False) -> str:
         gap = "" if self.gap_s is None else f" The gap was {self.gap_s:.1f} s."
+        if gap and self.ttl_s:
+            gap = f" The gap was up to {self.gap_s:.1f} s, with {self.ttl_s} s for the TTL of the DNS name."
         if self.outcome is Outcome.UNTRIED:
             head = f"{service} has not gone back to {self.node}" if back else f"{self.node} was not tried"
             return f"{head}: {_ended(self.reason)}"

@@ -35,6 +35,7 @@ from crm.policy import inject
 from crm.policy.digests import DigestStore
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import config_test, databases, final_check, needs, nodes, problems, resources
+from crm.workflows.protect.access import adopt as access
 from crm.workflows.protect.folders import adopt as folders
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.request import ProtectRequest
@@ -174,6 +175,7 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
         work = Work(existing.name, command_line(("crm", "protect", existing.name)))
         if wish.folders.words:
             work = folders.plan(target, configuration, existing, wish.folders)
+        work = access.added_to(work, target, configuration, wish.access)
         return config_test.added_to(needs.added_to(work, configuration, wish.needs), configuration, wish.test)
     members = [node.name for node in state.nodes if not node.is_remote]
     wish = replace(wish, nodes=tuple(spelled(name, members) for name in wish.nodes))
@@ -230,14 +232,16 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
         settled=SETTLED,
         warnings=tuple(databases.hints(takeover.new_units, ip)),
     )
-    work = config_test.added_to(work, configuration, wish.test)
+    work = access.added_to(config_test.added_to(work, configuration, wish.test), target, configuration, wish.access)
     return takeover.files.warning_in(work) if takeover.files else work
 
 
 def _only_ties(cib: _Element, wish: ProtectRequest) -> Service | None:
-    """Return the resource that a wish names, if it is about nothing but folders, needs and the test."""
-    if not (wish.folders.words or wish.needs.words or wish.test is not None) or wish != ProtectRequest(
-        wish.units[:1], folders=wish.folders, needs=wish.needs, test=wish.test
+    """Return the resource that a wish names, if it is about nothing but folders, needs, access and the test."""
+    if not (
+        wish.folders.words or wish.needs.words or wish.access.words or wish.test is not None
+    ) or wish != ProtectRequest(
+        wish.units[:1], folders=wish.folders, needs=wish.needs, test=wish.test, access=wish.access
     ):
         return None
     return next((each for each in services(cib) if wish.units[0] in map(unit_name, (each.name, *each.members))), None)

@@ -204,7 +204,7 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
         rights = {node: _ask(target, node, list(found[node]), chosen) for node in online if node != home}
         rights |= {node: dict.fromkeys(found[home], Belongings()) for node in hosts if node not in online}
         found[home] = {unit: _confirmed(each, chosen, unit, rights) for unit, each in found[home].items()}
-    has_address = bool(wish.ip or any(each.addresses for each in own))
+    has_address = bool(wish.ip or wish.access.words or any(each.addresses or each.access for each in own))
     # With a resource's name, the units of the command must be those of the resource.
     base = replace(wish, units=tuple(units)) if companions and own else wish
     return judge(base, found, home, companions, has_address=has_address)

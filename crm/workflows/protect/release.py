@@ -29,6 +29,8 @@ from crm.policy import needs
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import nodes, resources
 from crm.workflows.protect import problems as obstacles
+from crm.workflows.protect.access import adopt as access
+from crm.workflows.protect.access.resources import keep_last, of_service
 from crm.workflows.protect.folders import resources as folders
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service, ids, services
@@ -51,7 +53,7 @@ class Return:
     leaving: tuple[str, ...]
     staying: Mapping[str, str]
     checks: tuple[str, ...]
-    """The ids of the checks that end. They stop like any deleted resource."""
+    """The ids of the checks, probe ports and DNS names that end. They stop like any deleted resource."""
     mirror: folders.Mirror | None = field(default=None, kw_only=True)
     """The folders that are no longer copied."""
 
@@ -65,6 +67,8 @@ class Return:
             if self.staying and (group := elements.top(element)) is not element:
                 elements.move_after(element, group)
         for service in services(cib):
+            if service.units.keys() & self.staying:
+                keep_last(cib, service.element)
             for check in service.checks.values() if service.units.keys() & self.staying else ():
                 resources.attach(cib, check, self.staying)
 
@@ -148,7 +152,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         triggers = {trigger for each in found.of(unit_name(name)).values() for trigger in each.triggers}
         units = tuple(unit for unit in units if unit == unit_name(name) or unit in triggers)
     staying = {unit: element.get("id", "") for unit, element in service.units.items() if unit not in units}
-    checks = () if staying else tuple(ids(service.checks.values()))
+    checks = () if staying else tuple(ids((*service.checks.values(), *of_service(cib, service.name))))
     leaving = tuple(ids([*(() if staying else service.addresses.values()), *(service.units[unit] for unit in units)]))
     mirror = None if staying else folders.mirror_of(cib, service.name)
     ending = {*leaving, *(() if staying else (service.name,)), *((mirror.id, mirror.clone) if mirror else ())}
@@ -176,7 +180,8 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         f"{service.name} will move without {', '.join(units)}. If its check needs that unit, it fails on other nodes."
     )
     questions = [f"The cluster will no longer know that {one} needs {other}." for one, other in ended]
-    return back.work(service.name, steps, (*questions, *([alone] if staying and service.checks else [])))
+    work = back.work(service.name, steps, (*questions, *([alone] if staying and service.checks else [])))
+    return work if staying else access.leaving(work, cib, service.name)
 
 
 def _named(cib: _Element, name: str) -> Service:

@@ -12,6 +12,7 @@ from agents.common.formats.step_values import UNIT_NAME
 from agents.common.net.health_check import url_of
 from agents.runner.systemd.units import unit_name
 from crm.cib.values import ID
+from crm.workflows.protect.access.request import AccessRequest
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.service import Service
 from crm.workflows.wizards.recipes import WizardError
@@ -54,6 +55,7 @@ class ProtectRequest:
     needs: NeedsRequest = field(default_factory=NeedsRequest)
     test: str | None = None
     """The user's test of the settings. "": none."""
+    access: AccessRequest = field(default_factory=AccessRequest)
 
     @classmethod
     def of(
@@ -102,6 +104,7 @@ class ProtectRequest:
         """The command as people type it."""
         options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
         words = [word for option, values in options.items() for value in values if value for word in (option, value)]
+        words += self.access.words
         words += [*self.folders.words, *self.needs.words, *(() if self.test is None else ("--test", self.test))]
         return command_line(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
 

@@ -24,6 +24,7 @@ from crm.cib.nvpairs import META, PARAMETERS, free_id
 from crm.cib.options import CHECK_TIMEOUTS
 from crm.cib.settings import Reader
 from crm.policy.inject import child
+from crm.workflows.protect.access.resources import keep_last
 from crm.workflows.protect.service import LEAVING, ONLY_ON, Service, constraint, ids, only_on, services
 from crm.workflows.wizards import address_resources
 
@@ -91,6 +92,7 @@ def write(configuration: Configuration, design: Design) -> Service:
             if name not in members:
                 references.follow(root, name, design.name, {LEAVING.format(name)})
             group.append(resource_in(root, name))
+    keep_last(root, group)
     end_leaving(configuration, group)
     keep_on(configuration, design.name, design.nodes)
     return Service.of(Reader(root), group)

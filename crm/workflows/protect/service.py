@@ -50,10 +50,12 @@ class Service:
     addresses: dict[str, _Element]
     checks: dict[str, _Element]
     others: tuple[_Element, ...]
+    access: tuple[_Element, ...] = ()
+    """Its probe ports and DNS names."""
 
     @classmethod
     def of(cls, settings: Reader, element: _Element) -> Service:
-        units, ips, checks, others = {}, {}, {}, []
+        units, ips, checks, others, access = {}, {}, {}, [], []
         for each in element.iter("primitive"):
             agent = settings.definition(each)
             if agent.get("class") in ("systemd", "service"):
@@ -62,9 +64,11 @@ class Service:
                 ips[ip] = each
             elif claims.uses(settings, each, known_agents.SERVICE_CHECK):
                 checks[settings.parameter(each, "check").text] = each
+            elif claims.row_of(settings, each).leads_clients:
+                access.append(each)
             else:
                 others.append(each)
-        return cls(element, units, ips, checks, tuple(others))
+        return cls(element, units, ips, checks, tuple(others), tuple(access))
 
     @property
     def name(self) -> str:

@@ -89,6 +89,18 @@ def guest_job(order: Values, _: Member) -> Values:
     return dict(order["order"])
 
 
+def of_name(call: Call) -> Values:
+    import json
+
+    call.only("node", "step", "resource", "parameters", "password")
+    try:
+        parameters = {name: str(value) for name, value in json.loads(call.need_text("parameters")).items()}
+    except (ValueError, AttributeError):
+        raise ApiError(errors.BAD_REQUEST, "parameters: expected a JSON object") from None
+    order = {"resource": call.need_text("resource"), "member": call.need_text("node")}
+    return {**order, "parameters": parameters, "password": call.text("password") or ""}
+
+
 def of_folders(call: Call) -> Values:
     return lists(call, "paths", "exclude", "owners")
 

@@ -54,6 +54,7 @@ class Step(NamedTuple):
 APPLICATION: Final = Program("agents.services.units", "application.step", orders.of_application)
 DISCOVERY: Final = Program("agents.services.units", "application.discovery", orders.of_discovery, orders.discovery_job)
 GUEST: Final = Program("agents.services.guests", "guest.step", orders.of_guest, orders.guest_job)
+NAME: Final = Program("agents.network.names", "name.step", orders.of_name)
 FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect", orders.of_folders)
 LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine", orders.of_ledger, orders.ledger_job)
 VOLUME: Final = Program("agents.storage.drbd", "volume.step", orders.of_volume, orders.volume_job)
@@ -83,6 +84,7 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(GUEST, "give", 120, "gave {name} back to libvirt on {node}"),
         Step(GUEST, "autostart", 120, "let libvirt start {name} at boot on {node}"),
     ),
+    "name.inspect": (Step(NAME, "inspect", 50),),
     "folders.inspect": (Step(FOLDERS, "inspect", LOOK_S),),
     "folders.examine": (Step(LEDGER, "examine", 300),),
     "volume.inspect": tuple(

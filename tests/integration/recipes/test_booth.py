@@ -1,4 +1,4 @@
-"""docs/recipes/two-sites.md with a real booth: two sites with a cluster each, and an arbitrator.
+"""docs/recipes/tickets.md with a real booth: two sites with a cluster each, and an arbitrator.
 
 VIGIL_BOOTHD may name the program. The commands that booth calls are always tested (tests/unit/crm/shell/tools).
 """
@@ -36,7 +36,7 @@ primitive booth ocf:vigil:Process params command="{boothd} daemon -S -c booth" o
 
 def block(language: str) -> str:
     """Return a file from the page, where it is part of a numbered step."""
-    page = (PAGES / "two-sites.md").read_text(encoding="utf-8")
+    page = (PAGES / "tickets.md").read_text(encoding="utf-8")
     found = re.search(rf"^   ```{language}\n(.*?)^   ```", page, re.MULTILINE | re.DOTALL)
     assert found, f"the page has no {language}"
     return textwrap.dedent(found[1])

@@ -1,4 +1,4 @@
-"""docs/recipes/two-sites.md: two clusters and one service, which is never active in both."""
+"""docs/recipes/tickets.md: two clusters and one service, which is never active in both."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from crm.shell.lab.layout import TieBreaker
 
 pytestmark = [pytest.mark.extended, pytest.mark.integration, pytest.mark.needs("namespaces", "ocf:heartbeat:anything")]
 
-PAGE = "two-sites.md"
+PAGE = "tickets.md"
 ONLY_ONE = """
 primitive only-one ocf:heartbeat:anything \
     params binfile=/usr/bin/flock cmdline_options="-n -F {lock} sleep infinity" \

@@ -15,6 +15,8 @@ from crm.forecast.review.dependencies import Dependencies
 from crm.workflows.driver.plan import Report, Run, Work
 from crm.workflows.protect import nodes, release
 from crm.workflows.protect import problems as obstacles
+from crm.workflows.protect.access import adopt as access
+from crm.workflows.protect.access.resources import of_service
 from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.guests import hosts, resources
 from crm.workflows.protect.service import allowed, ids
@@ -62,7 +64,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     guest = max(found, key=lambda each: name in (each.id, each.service.name))
     service = guest.service
     leaving = (*ids(service.addresses.values()), guest.id)
-    checks = tuple(ids(service.checks.values()))
+    checks = tuple(ids((*service.checks.values(), *of_service(cib, service.name))))
     problems = [*obstacles.unsettled(state_in(cib))]
     for other in (each for each in service.members if each not in (*leaving, *checks)):
         problems.append(f"its group also has {other}; see:  crm configure modgroup {service.name} remove {other}")
@@ -86,4 +88,4 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     )
     back.assume(configuration)
     step = f"{'libvirt' if guest.agent == MACHINE else 'podman'} takes {name} back, without a stop."
-    return back.work(service.name, (step,), tuple(questions))
+    return access.leaving(back.work(service.name, (step,), tuple(questions)), cib, service.name)

@@ -22,6 +22,7 @@ from crm.cib.nvpairs import META, PARAMETERS, free_id
 from crm.cib.settings import Reader
 from crm.policy.values import truthy
 from crm.workflows.protect import resources
+from crm.workflows.protect.access.resources import keep_last
 from crm.workflows.protect.service import Service, services
 
 if TYPE_CHECKING:
@@ -137,6 +138,7 @@ def write(configuration: Configuration, design: Design) -> Guest:
         wanted = resources.Design(service.name, {"": (WARMUP_S, 0)}, design.ip, design.checks)
         for check in resources.write_checks(configuration, wanted, service, {"": element.get("id", "")}):
             service.element.append(resource_in(root, check))
+    keep_last(root, service.element)
     resources.end_leaving(configuration, service.element)
     resources.keep_on(configuration, service.name, design.nodes)
     for store in design.stores:

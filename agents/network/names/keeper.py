@@ -1,0 +1,100 @@
+"""The background process of ocf:vigil:DNSName: `python -m agents.network.names.keeper`. `rules` makes its decisions."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from agents.common.foreign_text import printable
+from agents.common.formats.name_attribute import Standing, Verdict
+from agents.common.net import requests
+from agents.common.secrecy import covered
+from agents.network.names.agent import DNSName
+from agents.network.names.rules import Rules, Sight
+from agents.network.names.servers import DnsError, NameServers, Zone
+from agents.network.names.settings import TYPES, Records, Settings
+
+COMMAND_S: Final = 60
+REPORT_AGAIN_S: Final = 1.0
+
+
+class Keeper:
+    """Keeps the name on one node. Raises ValueError if that has no address."""
+
+    def __init__(
+        self, settings: Settings, node: str, check_s: float, servers: Callable[[], NameServers] | None = None
+    ) -> None:
+        self._settings, self._wanted = settings, settings.records_of(node)
+        self._servers = servers or partial(NameServers, settings)
+        self.rules = Rules(self._wanted, settings.ttl_s, check_s)
+        self._zone: Zone | None = None
+
+    def round(self, clock: Callable[[], float] = time.monotonic) -> Verdict:
+        """Update the name if that is due, and return what its servers say."""
+        servers, problem = self._servers(), ""
+        if self._settings.command and self.rules.is_update_due(clock()):  # It must not wait for a dead resolver.
+            self.rules.on_update(run_command(self._settings, self._wanted), clock())
+        try:
+            self._zone = servers.find_zone()
+        except DnsError as error:  # The servers of the last round may still answer.
+            problem = str(error)
+        if not self._settings.command and self.rules.is_update_due(clock()):
+            self.rules.on_update(self._update(servers, problem), clock())
+        sight = servers.look(self._zone) if self._zone else Sight()
+        self.rules.on_sight(sight if sight.answers else replace(sight, problem=problem), clock())
+        return self.rules.verdict(clock())
+
+    def _update(self, servers: NameServers, problem: str) -> str:
+        if self._zone is None:
+            return problem
+        try:
+            servers.update(self._zone, self._wanted)
+        except DnsError as error:
+            return str(error)
+        return ""
+
+
+def run_command(settings: Settings, records: Records) -> str:
+    """Run the user's command, and return why it has failed. The values are variables, so the shell never parses one."""
+    values = {f"DNS_{kind}": " ".join(sorted(records.get(kind, ()))) for kind in TYPES}
+    values |= {"DNS_NAME": settings.name, "DNS_TTL": str(settings.ttl_s), "DNS_KEY": settings.key}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("OCF_")}
+    try:
+        # In the keeper's session, it ends with the keeper. It could otherwise take the name back from the next node.
+        problem = requests.command(("/bin/sh", "-c", settings.command), COMMAND_S, inherited | values, detach=False)[1]
+    except subprocess.TimeoutExpired:
+        return f"the command has not ended in {COMMAND_S} s"
+    except OSError as error:
+        return f"the command cannot start: {error.strerror}"
+    return problem and f"the command says: {printable(covered(problem, (settings.key, *settings.key.splitlines())))}"
+
+
+def main() -> None:
+    agent, before = DNSName(), Verdict()
+    try:
+        keeper = Keeper(agent.settings(), agent.node, agent.check_interval)
+    except ValueError as error:
+        while True:
+            agent.process.show_life()
+            is_told = agent.report(Verdict(Standing.WRONG, agent.ttl, str(error)))
+            time.sleep(agent.check_interval if is_told else REPORT_AGAIN_S)
+    while True:
+        agent.process.show_life()
+        verdict = keeper.round()
+        if before.has_arrived and verdict.standing in (Standing.MOVING, Standing.WRONG):
+            sys.stderr.write(f"{agent.name} has changed, and is written again: {verdict.detail}\n")
+        before, until_s = verdict, time.monotonic() + keeper.rules.pause_s(time.monotonic())
+        # Each round reports, because the cluster forgets the attribute when Vigil restarts.
+        while not agent.report(verdict) and time.monotonic() + REPORT_AGAIN_S < until_s:
+            time.sleep(REPORT_AGAIN_S)
+        time.sleep(max(0.0, until_s - time.monotonic()))
+
+
+if __name__ == "__main__":
+    main()
