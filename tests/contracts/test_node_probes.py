@@ -148,7 +148,7 @@ def test_the_kernel_drops_routes_with_their_interface_and_shows_that(
 
 
 @pytest.mark.parametrize(
-    ("change", "advice"), [("ip link set d0 down", "these are down: d0"), ("ip address flush d0", "name one with nic")]
+    ("change", "advice"), [("ip link set d0 down", "(down: d0)"), ("ip address flush d0", "name one with nic")]
 )
 def test_an_address_without_a_network_names_an_interface_that_is_down(
     network: Namespace, change: str, advice: str
