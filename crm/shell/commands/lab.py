@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import shlex
 import subprocess
 import sys
 from collections.abc import Callable
@@ -16,6 +15,7 @@ from typing import Annotated, Any, ParamSpec
 
 import typer
 
+from agents.common.foreign_text import command_line
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.logins import login_links
 from crm.shell.commandline.help_page import GroupedHelp
@@ -143,7 +143,7 @@ def _show_provider(lab: Lab, provider: ProviderName) -> None:
     dialect, run = DIALECTS[provider], f"  crm lab run {_option(lab.name)}"
     options = f"--option url=http://{layout.OUTSIDE_ADDRESS}{dialect.path}"
     options += f" --option region={dialect.region}" if dialect.region else ""
-    credential = shlex.quote(str(lab.provider_credential))
+    credential = command_line([lab.provider_credential])
     typer.echo(f"the provider is a mock. Its movable addresses: {', '.join(layout.FLOATING_IPS)} (public), ", nl=False)
     typer.echo(f"and the free ones of {layout.SUBNET}.0/{layout.PREFIX}")
     typer.echo(f"{run}{lab.nodes[0]} -- crm fencing setup {provider} --password-file {credential} {options}")

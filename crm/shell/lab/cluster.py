@@ -80,11 +80,7 @@ def plan(
             f"disks that forget need root and machine isolation; this lab would have {verdict.isolation} isolation "
             f"({verdict.reason})"
         )
-    if (remotes or second_link) and verdict.isolation is not Isolation.MACHINE:
-        needs = "remote machines need" if remotes else "a second link needs"
-        raise LabError(f"{needs} machine isolation, and this lab would have none: {verdict.reason}")
-    if provider:
-        _check_provider(verdict, remotes, second_link)
+    _check_network(verdict, remotes, second_link, provider)
     lab = Lab(
         name=name,
         folder=folder,
@@ -109,11 +105,12 @@ def plan(
     return lab, verdict.reason
 
 
-def _check_provider(verdict: isolation.Verdict, remotes: int, second_link: bool) -> None:
-    """Raise LabError if this lab cannot have a provider."""
-    if verdict.isolation is not Isolation.MACHINE:
-        raise LabError(f"a provider needs machine isolation, and this lab would have none: {verdict.reason}")
-    if remotes or second_link:
+def _check_network(verdict: isolation.Verdict, remotes: int, second_link: bool, provider: ProviderName | None) -> None:
+    """Raise LabError if this lab cannot have such a network."""
+    if (remotes or second_link or provider) and verdict.isolation is not Isolation.MACHINE:
+        needs = "a provider needs" if provider else "remote machines need" if remotes else "a second link needs"
+        raise LabError(f"{needs} machine isolation, and this lab would have none: {verdict.reason}")
+    if provider and (remotes or second_link):
         raise LabError(f"a lab with a provider has no {'remote machines' if remotes else 'second link'}")
 
 

@@ -97,12 +97,15 @@ def test_an_outage_of_the_api_during_the_power_off_holds_the_failover_up(site: R
 @pytest.mark.extended
 def test_the_addresses_move_after_an_outage_that_has_outlasted_their_start(site: Rented) -> None:
     lab, (active, spare) = site.lab, site.gather()
+    # The lost server stays off. Otherwise its services would return to it, because it still has their addresses.
+    for operations in ("StartInstances", "poweron"):
+        lab.ask("provider-fault", fault="refusing", only=operations)
     for operations in ("Address", "floating_ips"):
         lab.ask("provider-fault", fault="failing", only=operations)
     at = lab.ask("crash", node=active)["gone_at"]
     site.wait(lambda: "fail-count-nginx-ip" in sh(lab, spare, "cibadmin -Q"), "no start fails")
     assert ADDRESS not in site.clients.served(at)
-    lab.ask("provider-heal")
+    lab.ask("provider-heal", fault="failing")
     site.judge(spare)
 
 

@@ -115,7 +115,8 @@ class Hetzner(Dialect):
 
     def name_operation(self, request: Request) -> str:
         name = f"{request.method} {_NUMBER.sub('{id}', request.path.removeprefix(self.path))}"
-        return name if request.path.startswith(self.path) and name in self._reads | self._orders else "unknown"
+        is_known = request.path.startswith(self.path) and "{" not in request.path and name in self._reads | self._orders
+        return name if is_known else "unknown"
 
     def is_change(self, operation: str) -> bool:
         return operation.startswith(("POST", "PUT"))
@@ -284,7 +285,7 @@ def _find(request: Request, among: Sequence[Numbered]) -> Numbered:
 def _field(request: Request, name: str, kind: type) -> Any:
     try:
         body = json.loads(request.body)
-    except ValueError:
+    except (ValueError, RecursionError):
         raise Refusal(400, "json_error", "invalid JSON") from None
     if not isinstance(body, dict) or type(body.get(name)) is not kind:
         raise Refusal(422, "invalid_input", f"invalid input in field '{name}'")

@@ -172,9 +172,9 @@ class Site:
             self.project.faults.add(Fault(request["fault"]), request.get("node") or "", **limits)
         return {"at": time.time()}
 
-    async def _heal(self, _: Reply) -> Reply:
+    async def _heal(self, request: Reply) -> Reply:
         with self._server.lock:
-            self.project.faults.heal()
+            self.project.faults.heal(Fault(request["fault"]) if "fault" in request else None)
         return {"at": time.time()}
 
     async def _assign(self, request: Reply) -> Reply:
