@@ -62,7 +62,7 @@ _ROWS = {
     "databases folders": "agents/keeper",
     "folders applications": "agents/storage/mirror",
     "hosting": "agents/services/guests",
-    "providers": "agents/providers crm/shell/lab/provider docs/recipes/hetzner.md docs/recipes/aws.md",
+    "providers": "agents/providers agents/network/cloud crm/shell/lab/provider docs/recipes/hetzner.md docs/recipes/aws.md",
     "labs contracts applications hosting storage": "agents/runner/containers agents/runner/repair",
     "storage": "agents/storage crm/workflows/protect/data",
     "providers labs": "agents/network/names agents/network/probe_port.py crm/workflows/protect/access",

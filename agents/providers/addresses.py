@@ -27,11 +27,11 @@ def need_movable(address: Movable | None, ip: str) -> Movable:
     return address
 
 
-def find(cloud: Cloud, ip: str, server_id: str, patience: Patience) -> Movable:
-    """Return the address as soon as the provider answers. Raise ProviderError."""
+def find(cloud: Cloud, ip: str, server_id: str, patience: Patience) -> Movable | None:
+    """Return the provider's first answer about an address. Raise ProviderError."""
     while True:
         try:
-            return need_movable(cloud.find_address(ip, server_id), ip)
+            return cloud.find_address(ip, server_id)
         except ProviderError as error:
             patience.pause(error)
 
@@ -45,7 +45,7 @@ def assign(
     """
     given, refusals = False, 0
     while True:
-        address = find(cloud, ip, server_id, patience)
+        address = need_movable(find(cloud, ip, server_id, patience), ip)
         if address.holders == (server_id,):
             return address
         if given:

@@ -96,7 +96,10 @@ class CloudAddress(Agent):
         limit_s = max(self.timeout_s - 2 * REQUEST_S, self.timeout_s / 2)
         patience, access = Patience(limit_s), cluster.read_access()
         cloud = access.connect()
-        address = addresses.find(cloud, self._ip, access.server_id, Patience(min(SILENCE_S, limit_s)))
+        # A constraint repeats a move after each `failure-timeout`. In a known outage, each attempt must be short.
+        is_hopeless = machine.outage_note(self._ip).exists() and cluster.is_held(self._ip)
+        first = Patience(0 if is_hopeless else min(SILENCE_S, limit_s))
+        address = addresses.need_movable(addresses.find(cloud, self._ip, access.server_id, first), self._ip)
         self._carry(form_of(address))
         if address.holders == (access.server_id,):
             return address

@@ -116,6 +116,10 @@ class Cluster:
             return self._last_holders(ip).get(self.node, "")
         return ""
 
+    def is_held(self, ip: str) -> bool:
+        """Return whether a member has had an address last, and could start it without the provider."""
+        return bool(self._last_holders(ip))
+
     def remember(self, ip: str, form: str) -> None:
         """Note that this node has an address, and that no other one has. That only helps, so it raises nothing."""
         with suppress(ApiError):

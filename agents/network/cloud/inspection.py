@@ -17,7 +17,7 @@ from agents.common.known_agents import CLOUD_ADDRESS
 from agents.common.net import routed
 from agents.network.cloud import machine
 from agents.network.cloud.checks import describe_fault
-from agents.network.cloud.cluster import Access, AccountError, Cluster
+from agents.network.cloud.cluster import TRANSLATED, AccountError, Cluster
 from agents.providers import addresses
 from agents.providers.model import Movable, Patience, ProviderError
 from agents.providers.table import PROVIDERS
@@ -56,7 +56,7 @@ def _inspect(ip: str, cluster: Cluster) -> Offer | None:
         return None
     try:
         access = cluster.read_access()
-        address = _find(access, ip)
+        address = addresses.find(access.connect(), ip, access.server_id, Patience(PATIENCE_S))
         if address is None and not is_configured:
             return None
         address = addresses.need_movable(address, ip)
@@ -67,15 +67,6 @@ def _inspect(ip: str, cluster: Cluster) -> Offer | None:
     strangers = [f"the server {each} at {access.title}" for each in address.holders if not access.node_of(each)]
     obstacles = () if is_configured else tuple(_obstacles(address, cluster))
     return Offer(access.title, obstacles, address.public, address.translated, " and ".join(nodes), ", ".join(strangers))
-
-
-def _find(access: Access, ip: str) -> Movable | None:
-    cloud, patience = access.connect(), Patience(PATIENCE_S)
-    while True:
-        try:
-            return cloud.find_address(ip, access.server_id)
-        except ProviderError as error:
-            patience.pause(error)
 
 
 def _obstacles(address: Movable, cluster: Cluster) -> Iterator[HostProblem]:
@@ -96,6 +87,10 @@ def is_started(ip: str) -> bool:
     return machine.read_started(ip) is not None
 
 
+def is_translated_here(ip: str) -> bool:
+    return machine.read_started(ip) == machine.Started(TRANSLATED)
+
+
 def advise() -> str:
     """Return the remedy for an address that is neither the provider's, nor in a network of this machine."""
     try:
@@ -105,4 +100,4 @@ def advise() -> str:
     if has_account:
         return "expected a floating or Elastic IP of the provider, or an unused address of its private network"
     commands = "  or  ".join(f"crm fencing setup {name} --password-file FILE" for name in PROVIDERS)
-    return f"on rented servers, the provider moves the address. First give the cluster its account:  {commands}"
+    return f"expected an address in one of them. For an address that your provider moves, first type:  {commands}"

@@ -39,7 +39,7 @@ def inspect_any(ip: str) -> Address:
         is_outside = any(each.code is Unmet.NO_NETWORK for each in found.obstacles)
         return Address(obstacles=[replace(found.obstacles[0], remedy=cloud.advise())]) if is_outside else found
     way, named = routed.find_way(ip), tuple(named_in(Path("/etc"), ip))
-    here = bool(way.prefix) or cloud.is_started(ip)
+    here = bool(way.prefix) or cloud.is_translated_here(ip)
     local = Address((), way.nic, way.prefix, here, offer.stranger, named, offer.obstacles, way.own)
     return replace(
         local, provider=offer.provider, public=offer.public, translated=offer.translated, assigned_to=offer.holder

@@ -55,7 +55,12 @@ def protect(source: Source) -> Form:
             hint="such as shop.service",
             required=True,
         ),
-        Field("ip", "Address", help="An unused IP address that moves with the application", hint="such as 192.0.2.10"),
+        Field(
+            "ip",
+            "Address",
+            help="An unused IP address, or a provider's floating IP, that moves with the application",
+            hint="such as 192.0.2.10",
+        ),
         Field(
             "check",
             "Check",

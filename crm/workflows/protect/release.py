@@ -105,7 +105,10 @@ class Return:
     def _hand_over(self, target: Target) -> None:
         settle(target)  # A move that was under way decides where the units run.
         state = state_of(target)
-        found = nodes.survey(target, state, self.units)
+        found = nodes.survey(target, state, self.units, ip := next(iter(self.ips), ""))
+        for node in found.with_address:
+            if found.machines[node].address.translated:  # Only a note says that it runs. It would mislead a probe.
+                nodes.change(target, node, "cancel", Order(ip=ip))
         for node in found.machines:
             elsewhere = [unit for unit in self.units if found.running(unit) != [node]]
             nodes.change(target, node, "give", Order(self.units, stop=elsewhere))
@@ -130,12 +133,11 @@ class Return:
                 )
 
     def _remaining(self, found: Survey) -> Iterator[str]:
+        routed = (each.address for each in found.machines.values() if each.address.assigned_to)
+        if address := next(routed, None):
+            yield f"{address.provider} goes on routing {self.ips[0]} to {address.assigned_to}, until you change that."
         for node in found.with_address:
             held = found.machines[node].address
-            if held.provider:
-                yield f"{held.provider} goes on routing {self.ips[0]} to {node}. Only its console can change that now."
-            if held.translated:
-                continue
             yield (
                 f"{node} keeps {', '.join(self.ips)} until its next boot. Make that permanent, or remove it "
                 f"there:  {command_line(('ip', 'address', 'del', f'{self.ips[0]}/{held.prefix}', 'dev', held.nic))}"

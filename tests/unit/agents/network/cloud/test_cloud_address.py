@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from agents.network.cloud import machine
+from agents.network.cloud import agent, machine
 from agents.providers import addresses, table
 from agents.providers.model import Patience
 from crm.shell.lab.provider.faults import Fault
@@ -153,3 +153,16 @@ def test_a_start_without_an_account_says_what_is_missing(site, change, node, wor
 @pytest.mark.parametrize("ip", ["shop", "203.0.113.10/32", "../x", "fe80::1%eth0"])
 def test_a_wrong_address_is_refused_and_can_be_stopped(site, ip):
     assert [site.act("n1", action, ip) for action in ("start", "stop")] == [MISCONFIGURED, OK]
+
+
+@at_hetzner
+def test_in_a_known_outage_a_move_gives_up_after_one_request(site, monkeypatch):
+    monkeypatch.setattr(agent, "SILENCE_S", 15)
+    assert [site.act("n1", action, PUBLIC_IP) for action in ("start", "stop")] == [OK, OK]
+    site.on("n2")
+    machine.note_outage(PUBLIC_IP)
+    site.faults.add(Fault.FAILING, times=1)
+    assert site.act("n2", "start", PUBLIC_IP) == FAILED
+    site.attributes.clear()  # With n1 lost, no other node can serve, so n2 waits.
+    site.faults.add(Fault.FAILING, times=1)
+    assert site.act("n2", "start", PUBLIC_IP) == OK
