@@ -161,7 +161,12 @@ class Arrangement:
         done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
         behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
         loss = "A crash loses the files of the last moments, and a mirror is no backup."
-        return Report(tuple(done), remaining=(*behind, *self.remaining, *map(self._risk_of, self.stores), loss))
+        return Report(tuple(done), remaining=(*behind, *self.remaining, *self.risks, loss))
+
+    @property
+    def risks(self) -> list[str]:
+        """What a crash can do to each store, and what helps."""
+        return list(map(self._risk_of, self.stores))
 
     def _risk_of(self, store: str) -> str:
         risk = (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,12 +12,16 @@ from lxml import etree
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
 from crm.cib import xml
+from crm.health.codes import Code
+from crm.health.finding import Finding
 from crm.health.row import Level
 from crm.health.status.headline import headline
 from crm.health.status.model import ClusterStatus, State
 from crm.health.status.read import read
 from crm.policy import inject
+from crm.shell.session import LiveSession
 from crm.shell.status.render import ASCII, Style, render
+from crm.shell.status.text import show
 
 NOW = 1_900_000_000
 TEXT = """
@@ -142,6 +147,24 @@ def test_the_picture_of_a_healthy_cluster(running: etree._Element) -> None:
     ]
     assert "Failures" not in text
     assert read(running, OVERVIEW, NOW).good
+
+
+def test_only_what_needs_attention_has_an_exclamation_mark(running: etree._Element, capsys: Any) -> None:
+    class OnDocument(LiveSession):
+        def __init__(self) -> None: ...
+        def overview(self) -> dict[str, Any]:
+            return OVERVIEW
+
+        def query_cib(self) -> etree._Element:
+            return running
+
+    found = tuple(Finding(Code.NODES_DIFFER, each, "web", f"A {each}.") for each in (Level.WARNING, Level.NOTICE))
+    status = replace(read(running, OVERVIEW, NOW), found=found)
+    assert "! A warning." in drawn(status) and "· A notice." in drawn(status)
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr("crm.health.status.read.of_state", lambda *_: status)
+        show(OnDocument())
+    assert "  ! A warning.\n  - A notice.\n" in capsys.readouterr().out
 
 
 def test_a_restricted_user_gets_a_note_and_no_conclusions_from_missing_parts() -> None:

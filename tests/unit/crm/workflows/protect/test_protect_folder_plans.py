@@ -15,6 +15,7 @@ from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Configuration
 from crm.console.forms import protecting
 from crm.workflows.protect import release
+from crm.workflows.protect.folders import adopt
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors, proposed, write
 from crm.workflows.wizards.recipes import WizardError
@@ -66,6 +67,16 @@ def test_a_store_is_a_warning_that_stops_no_script(field: str, text: str) -> Non
     work = nodes.protect(folders=SHOP)
     assert "/srv/shop/a is a store" in work.warnings[-1] and "needs --data" in work.doubt and not work.questions
     assert not WithFiles(text).protect(folders=SHOP).doubt
+
+
+@pytest.mark.parametrize("lacks_volume", [False, True])
+def test_the_advice_for_a_store_names_no_volume_that_was_ruled_out(lacks_volume: bool, monkeypatch: Any) -> None:
+    nodes, made = WithFiles(), []
+    nodes.more = {"stores": ["/srv/shop/a"]}
+    monkeypatch.setattr(adopt, "arrange", lambda *given, real=adopt.arrange: made.append(real(*given)) or made[-1])
+    nodes.protect(folders=replace(SHOP, lacks_volume=lacks_volume))
+    (advice,) = made[-1].risks
+    assert "backup" in advice and ("--data /srv/shop" in advice) is not lacks_volume
 
 
 def test_different_files_need_a_choice() -> None:
