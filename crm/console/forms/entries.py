@@ -67,7 +67,7 @@ class Entries:
     def setting(self, name: str) -> str:
         """Return the name of the setting that a field is for. It decides whether the value is secret."""
         row, _, rest = name.partition(".")
-        return self.typed.get(f"{row}.name", "") if row.startswith("new-") and rest == "value" else rest
+        return self.typed.get(f"{row}.name", "") if row.startswith("new-") and rest == "value" else rest or name
 
 
 def _edit(source: Source) -> Form:

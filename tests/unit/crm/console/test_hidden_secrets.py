@@ -9,6 +9,7 @@ import pytest
 
 from agents.common.ipc.errors import ApiError
 from crm.console.drafts import Draft
+from crm.console.forms.entries import Entries
 from crm.console.hidden_secrets import Cover, opened, restored, sealed
 from crm.console.pages.configuration import draft_of
 
@@ -82,3 +83,10 @@ def test_long_words_are_scanned_in_linear_time() -> None:
     """A search that restarts at each letter would keep the console busy for minutes."""
     text = "x" * 300_000 + " " + "secret" * 50_000 + "<nvpair " * 50_000
     assert Cover().text(text) == text
+
+
+def test_a_secret_field_without_a_row_does_not_hide_the_other_fields() -> None:
+    entries = Entries("protect", "")
+    cover = Cover((entries.setting("dns-key"),))
+    assert cover.value(entries.setting("units"), "shop") == "shop"
+    assert "abc" not in cover.value(entries.setting("dns-key"), "abc")
