@@ -62,7 +62,7 @@ class Visit:
                 if self.outcome is Outcome.SERVED
                 else "Nothing has tested whether it served clients there"
             )
-            return f"{head}.{'' if back else f' {why}.'}{gap and f' It was stopped for {self.gap_s:.1f} s.'}"
+            return f"{head}.{'' if back else f' {why}.'}{gap}"
         asked = f" {self.asked_by} got an answer from {', '.join(self.answered)}." if self.answered else ""
         passed = f" {self.node} has passed {', '.join(self.passed)}." if self.passed else ""
         return f"{head if back else f'{self.node} has served {service}'}.{asked}{passed}{gap}"

@@ -35,6 +35,7 @@ def test_each_service_has_one_row_whose_parts_stay_unfolded() -> None:
         expect(row("worker").locator(".failover .good")).to_contain_text("Yes")
         expect(row("shop").locator(".failover .unknown")).to_contain_text("Not tested")
         expect(row("print").locator(".failover .warning")).to_have_text("Failover: No")
+        expect(row("print").locator(".finding")).to_have_text("If n1 dies, it stays down.")
 
         page.get_by_role("button", name="Parts of wiki").click()
         expect(row("wiki").get_by_role("link", name="wiki-app")).to_be_visible()
