@@ -95,6 +95,8 @@ class Result:
     """The ports of the service that no firewall closes, by the node at which this one has tried them."""
     chosen: Sequence[str] = ()
     """The places of `written` that the application has chosen itself. On another node, they may belong to others."""
+    has_drbd: bool = False
+    """Whether the node has the programs for a volume."""
     follows: Sequence[str] = ()
     """The mirrored and mounted places in which the unit was seen to write."""
     dispensable: Sequence[str] = ()

@@ -6,7 +6,9 @@
     reserve   adds the address beside running units, so that the cluster finds the whole service running
     cancel    removes that address again
     take      ends the start of units at boot. It stops them, or keeps systemd from restarting them
-    give      lets systemd restart the running units, and start them at boot
+    cron      changes nothing, and says whether some cron jobs can move to a unit
+    take-cron moves them, and writes that unit
+    give      lets systemd restart the running units, and start them at boot. It also gives cron its jobs back
 
 Each step can be repeated.
 """

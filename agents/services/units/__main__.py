@@ -12,10 +12,16 @@ from agents.checks.port_probe import CLOSED, MAX_TRIED, knock
 from agents.checks.step_program import serve
 from agents.common.net import health_check
 from agents.runner.host import StepError
-from agents.services.units import address, dns_query, handover, inspection
+from agents.services.units import address, cron_jobs, dns_query, handover, inspection
 from agents.services.units.facts import DNS_CHECK, DNS_PORT, PORT_CHECK, Address, Machine, Order
 
-_CHANGES: Final = {"reserve": handover.reserve, "cancel": handover.cancel, "take": handover.take, "give": handover.give}
+_CHANGES: Final = {
+    "reserve": handover.reserve,
+    "cancel": handover.cancel,
+    "take": handover.take,
+    "give": handover.give,
+    "take-cron": handover.take_cron,
+}
 
 
 def _ask(check: str, ip: str) -> str:
@@ -32,6 +38,8 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
         from agents.services.units.discovery import belongings  # The other steps start sooner without it.
 
         return {name: asdict(belongings(name, order.followed, order.foreign, order.writes)) for name in order.units}
+    if step == "cron":
+        return asdict(cron_jobs.CronJobs("".join(order.units)).inspect(order.cron))
     if step == "ask":
         with ThreadPoolExecutor(MAX_TRIED) as threads:  # Each port behind a firewall costs a timeout.
             return dict(zip(order.checks, threads.map(partial(_ask, ip=order.ip), order.checks), strict=True))

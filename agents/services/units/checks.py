@@ -19,8 +19,8 @@ from agents.common.foreign_text import command_line, unescape_path
 from agents.common.net import routed
 from agents.runner.host import has_systemd
 from agents.services.units import address as addresses
-from agents.services.units import inspection, sockets
-from agents.services.units.facts import Place, Unit
+from agents.services.units import cron_jobs, inspection, sockets
+from agents.services.units.facts import Place, Unit, is_cron_unit
 from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
 from agents.services.units.writes import backends, ledger
@@ -44,7 +44,7 @@ def unit(check: Check) -> Result:
     watched = [f"{_UNIT_FILES}/{each}" for each in (found.name, f"{found.name}.d", "multi-user.target.wants")]
     parts = {"the list of its parts": " ".join(sorted(found.parts)) or "none"} if found.wrapper else {}
     optional = {path: "it" if digest else "none" for path, digest in found.files.items() if path in found.optional}
-    more = _of_application(check, found, family) if family else Result()
+    more = _with_cron_files(_of_application(check, found, family), found.name) if family else Result()
     own = (*_arrangements(check, found), *_of_parts(check, found), *_taken_ports(check, found))
     udp = inspection.udp_of(family)[:MAX_UDP] if found.running else None
     # A restart by hand may open other addresses.
@@ -54,12 +54,25 @@ def unit(check: Check) -> Result:
         udp=udp,
         runs_s=inspection.runs_of(found.name) if found.running and found.name.endswith(".timer") else (),
         obstacles=(*found.obstacles, *own, *more.obstacles),
-        shared=parts | optional,
+        shared={**parts, **optional, **more.shared},
         files={path: digest for path, digest in found.files.items() if digest or path not in optional},
         listens=found.listens if found.running else (),
         forwarded=[port for _, port in found.forwarded],
         folders=found.folders,
         stamps={**more.stamps, **stamps(*_OF_ALL_UNITS, *watched, *found.files, *found.programs, *found.folders)},
+    )
+
+
+def _with_cron_files(result: Result, name: str) -> Result:
+    if not is_cron_unit(name):
+        return result
+    jobs = cron_jobs.CronJobs(name)
+    present = " ".join(each for each in jobs.origins() if jobs.moved(each).exists())
+    return replace(
+        result,
+        obstacles=(*result.obstacles, *jobs.obstacles()),
+        shared={"the list of its cron files": present or "none"},
+        stamps={**result.stamps, **stamps(*jobs.origins())},
     )
 
 
@@ -102,6 +115,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
         obstacles=(*result.obstacles, *named, *_without_right(state, followed)),
         written=[*written, *found.in_containers],
         chosen=chosen,
+        has_drbd=shutil.which("drbdadm", path=config_test.SEARCHED) is not None,
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
 

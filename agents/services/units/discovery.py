@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
+from agents.checks import generated_files
 from agents.checks.check import is_in
 from agents.checks.notes import Notes
 from agents.common.foreign_text import escape_path, printable, unescape_path
@@ -18,22 +19,24 @@ from agents.runner import unit_properties
 from agents.runner.containers.container_names import is_engine
 from agents.runner.host import has_systemd, run
 from agents.runner.systemd import parts
-from agents.services.units import inspection
-from agents.services.units.facts import Belongings, Place
+from agents.services.units import cron_jobs, inspection, neighbours
+from agents.services.units.facts import CRON_FILE, CRON_PREFIX, Belongings, Place, Unit, is_cron_unit
 from agents.services.units.inspection import Properties
-from agents.services.units.rights import account_of, name_of
+from agents.services.units.rights import FIRST_PERSON, account_of, has_person, name_of
 from agents.services.units.settings import UnitSettings, hosted
 from agents.services.units.state_folders import MAX_PLACES, State
 from agents.services.units.writes import ledger
-from agents.storage.mirror import embedded_databases
+from agents.services.units.writes.places import OF_MANY
 from agents.storage.mirror.scope import is_within
 
 ROOT = Path("/")
 _COMMON_USERS: Final = frozenset(("", "root", "nobody", "daemon", "www-data", "apache", "nginx", "wwwrun"))
 _CRON_FILES: Final = ("etc/crontab", "etc/cron.*/*", "var/spool/cron/*", "var/spool/cron/*tabs/*")
+_IGNORED: Final = re.compile(r"^[.#]|~$|\.((dpkg|ucf)-\w+|rpm\w+|bak|old|orig|disabled)$")
+"""cron does not run these files."""
 _GUARDED: Final = re.compile(r"is-active|crm_resource|crm resource (status|locate)")
 """Such a job asks whether its node is the active one."""
-_OF_THE_NODE: Final = re.compile(r"(vigil|systemd-|logrotate\.|dbus\.)")
+_OF_THE_NODE: Final = re.compile(rf"(vigil|{CRON_PREFIX}|systemd-|logrotate\.|dbus\.)")
 
 
 def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), writes: str = "") -> Belongings:
@@ -47,10 +50,42 @@ def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), 
     state, unit = State(application, followed, map(unescape_path, foreign), written), inspection.with_udp(unit)
     application.settings.add(state.linked_settings())
     places = state.places()
-    users = sorted({*application.listed("User")} - _COMMON_USERS)
-    places += islice(state.owned(users, [each.path for each in places]), MAX_PLACES)
-    places = _described(places, application, state)
+    users = _own_users(application, state)
+    places += islice(state.owned(sorted(users), [each.path for each in places]), MAX_PLACES)
+    places = _described(places, state)
     places += _written_settings(application, state)
+    signs = _Signs(application, _own_folders(application, state, places, followed), users)
+    is_application = not is_cron_unit(unit.name)
+    jobs = list(_cron_jobs(application, signs)) if is_application else []
+    return Belongings(
+        list(map(_escaped, places)),
+        {escape_path(path): mark for path, mark in application.settings.marks(Notes(), 0)[0].items()},
+        application.test.line if application.test else "",
+        list(map(escape_path, state.with_host_name(places))),
+        list(_companions(application, signs)) if is_application else [],
+        [escape_path(each.file) for each in jobs if not each.unit],
+        _ports(unit),
+        installed=True,
+        running=unit.running,
+        has_more=state.has_more,
+        refused=_refused(state, followed),
+        writers={escape_path(path): users for path, users in state.writers().items()},
+        has_cron=cron_jobs.is_installed(ROOT),
+        cron_files={each.file: each.unit for each in jobs if each.can_move},
+        neighbours=_neighbours(state, places, signs),
+        generated=list(map(escape_path, generated_files.among(application.settings, Notes()))),
+    )
+
+
+def _own_users(application: UnitSettings, state: State) -> set[str]:
+    """Return the accounts that are the application's alone. A daemon may start as root, and then change to its own."""
+    users = {*application.listed("User"), *(name_of(each) for each in state.accounts if each < FIRST_PERSON)}
+    return set() if is_cron_unit(application.unit.name) else users - _COMMON_USERS
+
+
+def _own_folders(
+    application: UnitSettings, state: State, places: Sequence[Place], followed: Sequence[str]
+) -> list[str]:
     own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
     own += [each for each in (application.folder,) if each.count("/") > 1]
     own += [
@@ -58,28 +93,22 @@ def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), 
         for each in followed
         if state.open_in(each) or any(is_within(path, each) for path in application.settings.named)
     ]
-    signs = _Signs(application, own)
-    return Belongings(
-        list(map(_escaped, places)),
-        {escape_path(path): mark for path, mark in application.settings.marks(Notes(), 0)[0].items()},
-        application.test.line if application.test else "",
-        list(map(escape_path, state.with_host_name(places))),
-        list(_companions(application, signs)),
-        list(map(escape_path, _cron_jobs(application, signs))),
-        sorted(
-            {
-                f"{kind} {port}"
-                for kind, each in (("TCP", unit.listens), ("UDP", unit.udp or ()))
-                for host, port in each
-                if not re.match(r"127\.|::1$", host)
-            }
-        ),
-        installed=True,
-        running=unit.running,
-        has_more=state.has_more,
-        refused=_refused(state, followed),
-        writers={escape_path(path): users for path, users in state.writers().items()},
-    )
+    return own
+
+
+def _ports(unit: Unit) -> list[str]:
+    sockets = ((kind, *place) for kind, each in (("TCP", unit.listens), ("UDP", unit.udp or ())) for place in each)
+    return sorted({f"{kind} {port}" for kind, host, port in sockets if not re.match(r"127\.|::1$", host)})
+
+
+def _neighbours(state: State, places: Sequence[Place], signs: _Signs) -> dict[str, dict[str, bool]]:
+    inside, names = state.of_neighbours([each.path for each in places]), list(state.neighbours)
+    workers = _with_code_in(signs.folders, names) if names else set()
+    return {
+        name: {escape_path(path): has_data for path, has_data in inside.get(name, {}).items()}
+        for name in names
+        if name not in workers
+    }
 
 
 def _refused(state: State, followed: Sequence[str]) -> list[Place]:
@@ -92,15 +121,12 @@ def _escaped(place: Place) -> Place:
     return replace(place, path=escape_path(place.path), why=printable(place.why), stores=stores)
 
 
-def _described(places: Sequence[Place], application: UnitSettings, state: State) -> list[Place]:
-    # Each look for stores reads the open files of all processes, and waits. So one serves all places.
-    stores = embedded_databases.presumed(name for each in places for name in state.open_in(each.path))
-
-    def stores_in(place: Place) -> list[str]:
-        found = [each for each in stores if is_within(each, place.path)]
-        return found or [place.path] * (application.row.has_store and place.firm)
-
-    return [replace(each, stores=stores_in(each), is_file=os.path.isfile(each.path)) for each in places]
+def _described(places: Sequence[Place], state: State) -> list[Place]:
+    stores = state.stores(each.path for each in places)
+    return [
+        replace(each, stores=[one for one in stores if is_within(one, each.path)], is_file=os.path.isfile(each.path))
+        for each in places
+    ]
 
 
 def _written_settings(application: UnitSettings, state: State) -> Iterator[Place]:
@@ -120,15 +146,20 @@ def _written_settings(application: UnitSettings, state: State) -> Iterator[Place
 class _Signs:
     """Tells whether a command works for an application."""
 
-    def __init__(self, application: UnitSettings, folders: Sequence[str]) -> None:
+    def __init__(self, application: UnitSettings, folders: Sequence[str], users: Collection[str]) -> None:
         programs = (each for each in application.unit.programs if re.match("/(opt|srv|home|usr/local)/", each))
         paths = [*folders, *application.package.settings, *programs, *application.unit.files]
-        paths = [each for each in paths if not is_engine(each)]  # Unrelated projects share one Compose.
+        # Unrelated projects share one Compose, and folders such as /var/lib.
+        paths = [each for each in paths if not (is_engine(each) or OF_MANY.fullmatch(each))]
         self._paths = re.compile("|".join(rf"{re.escape(each)}(?![\w.-])" for each in paths) or "$^x")
         self.folders = folders
-        self._users = set(application.listed("User")) - _COMMON_USERS
         # People run unrelated things under their own account.
-        self._users -= {each.pw_name for each in map(account_of, self._users) if each and each.pw_uid >= 1000}
+        ordinary = [each for each in map(account_of, users) if each and each.pw_uid >= FIRST_PERSON]
+        self._users = {*users} - {each.pw_name for each in ordinary}
+        self._unattended = {each.pw_name for each in ordinary if not has_person(each)}
+
+    def fit_job(self, user: str, text: str) -> bool:
+        return user in self._unattended or self.fit(user, text)
 
     def fit(self, user: str, text: str) -> bool:
         return user in self._users or self._paths.search(text) is not None
@@ -139,9 +170,7 @@ def _companions(application: UnitSettings, signs: _Signs) -> Iterator[str]:
     states = "--state=active,auto-restart"  # A worker rests between two batches.
     listed = run("systemctl", "list-units", "--plain", "--no-legend", states, "--type=service,timer,path")
     active = [line.split()[0] for line in listed.splitlines() if not _OF_THE_NODE.match(line)]
-    unit, own = application.unit, application.family[0]
-    near = {*application.package.units, *parts.named(own, "ConsistsOf", "BoundBy")}
-    near |= {f"{each}.service" for each in application.row.companions.split()}
+    unit, near = application.unit, neighbours.bound_to(application)
     near |= _with_code_in(signs.folders, active)
     for name in sorted(
         {*active} - {unit.name, *unit.parts, *unit.triggers}, key=lambda each: (each.split(".")[-1] != "service", each)
@@ -181,20 +210,47 @@ def _works_for(application: UnitSettings, signs: _Signs, unit: Properties) -> bo
     return signs.fit(worker.get("User", ""), " ".join(texts))
 
 
-def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[str]:
+class _Jobs(NamedTuple):
+    """A file with jobs of an application. `unit`: the one to which it has moved."""
+
+    file: str
+    can_move: bool
+    unit: str = ""
+
+
+def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[_Jobs]:
     """Yield the files with jobs for an application. Their lines can have passwords, and stay here."""
-    for file in sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()}):
-        with suppress(OSError):
-            text = file.read_text("utf-8", "replace")
-            lines = [each for each in text.splitlines() if each.strip() and not each.lstrip().startswith("#")]
-            is_named = str(file) in application.package.cron_jobs or file.name == application.stem
-            if file.parent.name not in ("etc", "cron.d") and "/var/spool/" not in str(file):  # It is one script.
-                lines = [] if is_named and application.package.name else [f"@daily root {' '.join(lines)}"]
-            jobs = (each for each in lines if re.match(r"\s*[\d*@]", each) and not _GUARDED.search(each))
-            if any(is_named or signs.fit(_user_of(file, each), each) for each in jobs):
-                yield str(file)
+    files = sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()})
+    runs = _does_cron_run()
+    usual = [("", f"/{each.relative_to(ROOT)}", each) for each in files if not _IGNORED.search(each.name)]
+    for unit, file, place in (*cron_jobs.moved_files(ROOT), *usual):
+        is_named = file in application.package.cron_jobs or os.path.basename(file) == application.stem
+        jobs = _jobs_in(file, place)
+        own = [job for user, job in jobs if is_named or signs.fit_job(user, job)]
+        if not all(map(_GUARDED.search, own)):
+            is_whole = len(own) == len(jobs) and not any(each.lstrip().startswith("@reboot") for each in own)
+            if runs or not is_named or _is_table(file):  # Packages bring scripts, also to machines without cron.
+                yield _Jobs(file, runs and is_whole and CRON_FILE.fullmatch(file) is not None, unit)
 
 
-def _user_of(file: Path, job: str) -> str:
-    """Return who runs a line of crontab(5)."""
-    return file.name if "/var/spool/" in str(file) else "".join(job.split()[1 if "@" in job.split()[0] else 5 :][:1])
+def _does_cron_run() -> bool:
+    daemons = map(unit_properties.show, cron_jobs.DAEMONS)
+    return cron_jobs.is_installed(ROOT) and any(map(inspection.is_running, daemons))
+
+
+def _is_table(file: str) -> bool:
+    return file.startswith(("/etc/crontab", "/etc/cron.d/", "/var/spool/"))
+
+
+def _jobs_in(file: str, place: Path) -> list[tuple[str, str]]:
+    """Return the user and the text of each job in a crontab(5), or of a whole script."""
+    with suppress(OSError):
+        text = place.read_text("utf-8", "replace")
+        lines = [each for each in text.splitlines() if each.strip() and not each.lstrip().startswith("#")]
+        if not _is_table(file):
+            return [("root", " ".join(lines))] if lines and os.access(place, os.X_OK) else []
+        jobs = [each for each in lines if re.match(r"\s*[\d*@]", each)]
+        if file.startswith("/var/spool/"):
+            return [(os.path.basename(file), each) for each in jobs]
+        return [("".join(each.split()[1 if "@" in each.split()[0] else 5 :][:1]), each) for each in jobs]
+    return []

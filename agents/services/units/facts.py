@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -16,6 +17,16 @@ DNS_CHECK: Final = "dns:"
 """For this check, the step `ask` returns who answers DNS at `Order.ip`. Nodes that tell `Unit.udp` know it."""
 PORT_CHECK: Final = "port:"
 """For this and a port, `ask` returns how a firewall closes it at `Order.ip`. Nodes with `Address.own` know it."""
+CRON_PREFIX: Final = "cron-of-"
+"""The name of the unit that runs a service's cron jobs begins with this (`agents.services.units.cron_jobs`)."""
+CRON_FILE: Final = re.compile(
+    r"/(etc/cron\.(d|hourly|daily|weekly|monthly|yearly)|var/spool/cron(/crontabs)?)/\w[\w.@-]*", re.ASCII
+)
+"""The files whose jobs that unit can take over."""
+
+
+def is_cron_unit(unit: str) -> bool:
+    return re.fullmatch(rf"{CRON_PREFIX}[\w.-]+\.service", unit) is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +43,17 @@ class Order:
     """Those of them that other services have. A link in them is not the unit's."""
     writes: str = ""
     """The ledger of the member's observer (`agents.services.units.writes`)."""
+    cron: Sequence[str] = ()
+    """For the steps `cron` and `take-cron`: the files whose jobs the only one of the `units` is to run."""
+
+
+@dataclass(frozen=True, slots=True)
+class CronFiles:
+    """The result of the step `cron`. `present`: the files that the machine has. `is_due`: something is left to do."""
+
+    problems: Sequence[str] = ()
+    present: Sequence[str] = ()
+    is_due: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,6 +203,13 @@ class Belongings:
     """The places that it has chosen and seems to use, although its user may not write there."""
     writers: Mapping[str, Sequence[str]] | None = None
     """The users who may write in each followed place that exists. None: unknown, as on a node of 0.5.0."""
+    has_cron: bool = False
+    cron_files: Mapping[str, str] = field(default_factory=dict)
+    """The files that have only its jobs, each with the unit to which it has moved, or ""."""
+    neighbours: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
+    """Those of `agents.services.units.neighbours`. Each has its folders in the `places`, and if they have data."""
+    generated: Sequence[str] = ()
+    """The settings that a package has generated on this machine."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Belongings:

@@ -14,8 +14,8 @@ from agents.runner.host import StepError, has_systemd, run
 from agents.runner.paths import AgentPaths
 from agents.runner.systemd.triggers import WANTS
 from agents.runner.systemd.units import BOOTED, DROP_INS, SystemdConvention
-from agents.services.units import containers, inspection
-from agents.services.units.facts import ENDLESS_S, Order
+from agents.services.units import containers, cron_jobs, inspection
+from agents.services.units.facts import ENDLESS_S, Order, is_cron_unit
 from agents.types import AgentId, Operation
 
 _UNIT_FILES: Final = Path("/etc/systemd/system")
@@ -47,6 +47,12 @@ def take(order: Order) -> None:
     run("sync", "--file-system", _UNIT_FILES)  # After a power cut, systemd must not start a second copy.
 
 
+def take_cron(order: Order) -> None:
+    cron_jobs.CronJobs("".join(order.units)).take(order.cron)
+    run("systemctl", "daemon-reload")
+    run("sync", "--file-system", _UNIT_FILES)
+
+
 def give(order: Order) -> None:
     if not has_systemd():
         return
@@ -54,6 +60,11 @@ def give(order: Order) -> None:
         for file in (*DROP_INS, WANTS):
             (BOOTED / f"{name}.d" / file).unlink(missing_ok=True)
     run("systemctl", "daemon-reload")
+    for name in filter(is_cron_unit, order.units):
+        if inspection.is_running(unit_properties.show(name)):
+            run("systemctl", "stop", "--", name)
+        cron_jobs.CronJobs(name).give()
+        run("systemctl", "daemon-reload")
     for name in (each for each in order.units if each not in order.stop):
         unit = unit_properties.show(name)
         if unit.get("UnitFileState") in ("disabled", "linked", "indirect") or "/init.d/" in unit.get("SourcePath", ""):

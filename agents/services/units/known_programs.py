@@ -24,22 +24,19 @@ class Program(NamedTuple):
     own: str = ""
     """Folders that each node fills for itself."""
     companions: str = ""
-    has_store: bool = False
-    """It rewrites its state in place, but a look does not show that: it writes seldom, or as a log is written."""
 
 
 _ROWS: Final = (
     Program("apache2 apachectl apache2ctl", "apache2ctl -t", "-f -d", own="/var/lib/apache2"),
     Program("httpd", "httpd -t", "-f -d"),
-    Program("dnsmasq", "dnsmasq --test", "-C --conf-file -7 --conf-dir", settings="/etc/dnsmasq.d", has_store=True),
+    Program("dnsmasq", "dnsmasq --test", "-C --conf-file -7 --conf-dir", settings="/etc/dnsmasq.d"),
     Program("dovecot", "doveconf -n", "-c", state="~/Maildir /var/mail", own="/var/lib/dovecot"),
     Program("exim4", own="/var/lib/exim4"),
     Program("haproxy", "haproxy -c", "-f", own="/var/lib/haproxy"),
-    Program("named", "named-checkconf", "-t -c=", state="/var/cache/bind /var/lib/bind", has_store=True),
+    Program("named", "named-checkconf", "-t -c=", state="/var/cache/bind /var/lib/bind"),
     Program("nginx", "nginx -t -q", "-c -p", own="/var/lib/nginx"),
     Program("pdns pdns_server", "pdns_server --config=check", "--config-dir --config-name"),
     Program("postfix", "postconf -n", state="~/Maildir /var/mail", own="/var/lib/postfix", companions="dovecot"),
-    Program("rabbitmq-server", has_store=True),
     Program("slapd", "slaptest -u", "-f -F", own="/var/lib/slapd"),
     Program("smbd smb", "testparm -s", "-s= --configfile="),
     Program("squid", "squid -k parse", "-f", own="/var/spool/squid"),

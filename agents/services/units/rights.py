@@ -21,6 +21,9 @@ from agents.storage.mirror.external_links import MAX_LINKS
 
 _OPENED_BY_SYSTEMD: Final = ("/var/lib/private", "/var/cache/private", "/var/log/private")
 """A dynamic user passes these folders in its own view (systemd.exec(5))."""
+FIRST_PERSON: Final = 1000
+"""Lower numbers are those of system accounts (login.defs(5), UID_MIN)."""
+_OF_PEOPLE: Final = (".ssh", ".bash_history", ".zsh_history")
 _USER, _OWNING_GROUP, _GROUP = 2, 4, 8
 """Tags of the entries in an ACL (linux/posix_acl.h)."""
 
@@ -98,6 +101,11 @@ def account_of(name: str) -> pwd.struct_passwd | None:
     with suppress(KeyError):
         return pwd.getpwnam(name)
     return None
+
+
+def has_person(account: pwd.struct_passwd) -> bool:
+    """Return whether somebody logs in to an account. Its files and jobs then say nothing about a unit."""
+    return any(os.path.lexists(f"{account.pw_dir}/{each}") for each in _OF_PEOPLE)
 
 
 def _groups_of(user: int) -> list[int]:

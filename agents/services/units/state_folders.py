@@ -35,9 +35,9 @@ from typing import Final
 from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.replaced_programs import processes_in
 from agents.checks.settings import digest_of
-from agents.services.units import dispensable
-from agents.services.units.facts import Place
-from agents.services.units.rights import Rights, account_of, name_of
+from agents.services.units import dispensable, neighbours
+from agents.services.units.facts import Place, is_cron_unit
+from agents.services.units.rights import Rights, account_of, has_person, name_of
 from agents.services.units.settings import UnitSettings
 from agents.services.units.writes import host_names
 from agents.services.units.writes.ledger import UNKNOWN_USER, Written
@@ -53,8 +53,6 @@ SMALL_BYTES, MAX_READ = 4096, 50
 """A counter keeps its size. So the content of some small files counts, too."""
 _PROGRAMS: Final = re.compile(r"/(etc|usr(?!/local/(var|www))|s?bin|lib\w*|snap)(/|$)|.*/s?bin$")
 _OF_ACCOUNTS: Final = ("/srv", "/var/lib", "/var/log", "/var/spool")
-_OF_PEOPLE: Final = (".ssh", ".bash_history", ".zsh_history")
-"""A person works in a home that has one of these, so a change there says nothing about a unit."""
 _NO_LOCAL_DISK: Final = re.compile(r"nfs4?|cifs|smb3|gfs2|ocfs2|ceph|virtiofs|9p|autofs|fuse\..*|tmpfs|ramfs|squashfs")
 
 
@@ -99,7 +97,30 @@ class State:
         counted = (each for each in found if each.path in firm or each.path in named or each.digest or each.written)
         places = list(islice(counted, MAX_PLACES + 1))
         self.has_more = len(places) > MAX_PLACES
-        return places[:MAX_PLACES]
+        rests = (each.path for each in places if each.written and not (each.path in firm or each.path in named))
+        foreign = {path for each in self.of_neighbours(list(rests)).values() for path in each}
+        return [replace(each, written=False) if each.path in foreign else each for each in places[:MAX_PLACES]]
+
+    def of_neighbours(self, places: Collection[str]) -> dict[str, dict[str, bool]]:
+        """Return each neighbour with its folders in these places, unless the unit uses them. True: it has data."""
+        if not places:
+            return {}
+        used = (*self._open, *self._written.files, *self._application.settings.named, *dict(self._declared()))
+
+        def is_its_own(folder: str) -> bool:
+            is_inside = _is_in(folder, places) and os.path.isdir(folder) and os.path.realpath(folder) == folder
+            return is_inside and not any(is_within(each, folder) for each in used)
+
+        return {
+            unit: {
+                each: any(found.st_size for _, found in self._files(each, ())) for each in filter(is_its_own, folders)
+            }
+            for unit, folders in self.neighbours.items()
+        }
+
+    @cached_property
+    def neighbours(self) -> dict[str, list[str]]:
+        return neighbours.of(self._application)
 
     def linked_settings(self) -> list[str]:
         """Return the files in /etc to which links in the application's folders lead.
@@ -131,10 +152,10 @@ class State:
         since its start. Such a folder has a digest, and counts if the nodes differ there.
         """
         for account in filter(None, map(account_of, users)):
-            home = account.pw_dir
-            is_unused = self._is_data(home) and not any(os.path.lexists(f"{home}/{each}") for each in _OF_PEOPLE)
-            tops = {*_OF_ACCOUNTS, *([home] if is_unused else ())}
-            for path in sorted(each.path for top in tops for each in _entries(top)):
+            home = [account.pw_dir] if self._is_data(account.pw_dir) and not has_person(account) else []
+            entries = sorted(each.path for top in {*_OF_ACCOUNTS, *home} for each in _entries(top))
+            own = (each for each in entries if self._is_data(each) and _owner(each) == account.pw_uid)
+            for path in (part for each in own for part in self._parts(each)):
                 is_new = not any(is_within(each, path) or is_within(path, each) for each in known)
                 if not (is_new and self._is_data(path) and _owner(path) == account.pw_uid):
                     continue
@@ -207,6 +228,11 @@ class State:
     def open_in(self, place: str) -> list[str]:
         inside = f"{place.rstrip('/')}/"
         return [each for each in self._open if each.startswith(inside) or each == place]
+
+    def stores(self, places: Iterable[str]) -> list[str]:
+        """Return the stores in some places. This reads the open files of all processes, and waits."""
+        found = embedded_databases.presumed(name for each in places for name in self.open_in(each))
+        return [each for each in found if not self._is_log(each)]
 
     @cached_property
     def accounts(self) -> set[int]:
@@ -353,6 +379,8 @@ class State:
 
     def _named(self) -> Iterator[tuple[str, str]]:
         application = self._application
+        if is_cron_unit(application.unit.name):  # Its jobs name all kinds of paths, and users may have written them.
+            return
         writable = (each.lstrip("-+") for each in application.listed("ReadWritePaths"))
         # A file that the application may change can include any other.
         texts = (self._rights.resolve(each) for each in application.settings.watched)

@@ -45,7 +45,7 @@ def is_rotated(file: str) -> bool:
 @cache
 def _rotated() -> list[str]:
     """Return the patterns of the logs that logrotate knows."""
-    found = []
+    found: list[str] = []
     for file in Path("/etc/logrotate.d").glob("*"):
         with suppress(OSError):
             text = re.sub(r"(?s)\{.*?\n\s*\}|#[^\n]*", " ", file.read_text("utf-8", "replace"))

@@ -135,7 +135,7 @@ class IncidentReporter:
         current = self._incidents.current()
         news = [each for each in problems if self._is_news(each, current) and not self._outages.tells(each, picture)]
         since = {each: self._since_ms(each) for each in news}
-        self._keep_waiting(news, {each.identity for each in (*problems, *picture.fates)})
+        self._keep_waiting(news, {each.identity for each in problems} | {each.identity for each in picture.fates})
         due = {each for each in news if self._is_due(each, since[each], picture.idle)}
         # Two nodes do not find one fault in the same second.
         together = {each.identity.coarse for each in due}

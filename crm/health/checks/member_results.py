@@ -15,7 +15,7 @@ from crm.health.checks.check_schedule import INSPECTED, CheckSchedule, Key
 
 Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
-_OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents", "chosen", "generated")
+_OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents", "chosen", "generated", "has_drbd")
 _OF_WRITES: Final = ("follows", "dispensable", "observed_s")
 _OF_FIREWALLS: Final = ("forwarded", "own", "open_on", "silence")
 

@@ -15,7 +15,7 @@ from agents.checks import node_comparison
 from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
 from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_apart
 from agents.common.foreign_text import command_line
-from agents.common.known_agents import VOLUME
+from agents.common.known_agents import FOLDERS, VOLUME
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy import service_parts
@@ -163,17 +163,19 @@ class Results:
             # After a move, only a person knows whose files count. An application must not decide that, either.
             is_clear = len(nodes) == 1 and self._runs(name, nodes[0]) and path not in results[writers[0]].chosen
             source = ("--source", nodes[0]) if is_clear else ()
-            command = self._following(self._instances[name][0].outermost.id, path, source)
+            has_drbd = all(each.has_drbd for each in results.values())
+            command = self._following(self._instances[name][0].outermost.id, path, source, has_drbd=has_drbd)
             cause = f"it has state in {path} on {' and '.join(nodes)}, which does not follow it to another node"
             yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, "to let it follow", command, path)
 
-    def _following(self, service: str, path: str, source: Sequence[str]) -> str:
-        """Return the command that lets a place follow. The proposal puts a folder onto the service's volume."""
+    def _following(self, service: str, path: str, source: Sequence[str], *, has_drbd: bool) -> str:
+        """Return the command that lets a place follow. The proposal adds it to a volume, or makes one if it can."""
         cib = self._state.cib
-        own = (service_parts.tops(cib)[name] for name in service_parts.outside(cib, [service]))
-        has_volume = any(each.tag == "primitive" and claims.uses(Reader(cib), each, VOLUME) for each in own)
+        tops = (service_parts.tops(cib)[name] for name in service_parts.outside(cib, [service]))
+        agents = [claims.row_of(Reader(cib), each) for top in tops for each in top.iter("primitive")]
+        by_proposal = VOLUME in agents or (has_drbd and FOLDERS not in agents)
         return command_line(
-            ("crm", "protect", service, *(["--as-proposed"] if has_volume else ["--folder", path, *source]))
+            ("crm", "protect", service, *(["--as-proposed"] if by_proposal else ["--folder", path, *source]))
         )
 
     def _accepted(self, name: str) -> list[str]:
@@ -265,22 +267,19 @@ def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
     found = {path: (list[str](), False) for path, _ in node_comparison.differences(files)}
     scripts = {path for path in found if path.endswith(SCRIPTS)}  # With another one, a failover starts another release.
     able = {node: each for node, each in results.items() if each.settings_since_s is not None}
-    marks, since_s = (
-        {node: each.settings for node, each in able.items()},
-        [each.settings_since_s or 0 for each in able.values()],
-    )
-    found |= {
-        path: (lacking, is_new)
-        for path, lacking, is_new in node_comparison.setting_differences(marks, since_s)
-        if path not in told
-    }
-    own = node_comparison.generated_everywhere(each.generated for each in able.values())
+    found |= {path: (lacking, is_new) for path, lacking, is_new in _of_settings(able) if path not in told}
+    generated = node_comparison.generated_everywhere(each.generated for each in able.values())
     for path, (lacking, is_new) in found.items():
-        if path in own and not is_new:
+        if path in generated and not is_new:
             continue
         cause = f"{path} differs between the nodes" + (f": it is missing on {' and '.join(lacking)}" if lacking else "")
         code = Unmet.NODES_DIFFER if is_new or path in scripts else Unmet.FILES_DIFFER
         yield HostProblem(code, cause, "to compare", command_line(("crm", "cluster", "diff", path)), path)
+
+
+def _of_settings(results: Mapping[str, Result]) -> Iterator[tuple[str, list[str], bool]]:
+    marks = {node: each.settings for node, each in results.items()}
+    return node_comparison.setting_differences(marks, [each.settings_since_s or 0 for each in results.values()])
 
 
 def _checked(node: str, row: Mapping[str, Any]) -> Checked:

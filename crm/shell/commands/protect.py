@@ -80,6 +80,9 @@ _AsProposed = Annotated[
 _Test = Annotated[
     str | None, typer.Option("--test", metavar="COMMAND", help="Each node tests changed settings with it. '': none.")
 ]
+_Cron = Annotated[
+    _Words, typer.Option("--cron", metavar="FILE", help="Run its cron jobs only on the active node. Repeatable.")
+]
 _NoNeeds = Annotated[_Words, typer.Option("--no-needs", metavar="SERVICE", help="No longer need it. Repeatable.")]
 _ProbePort = Annotated[
     str, typer.Option("--probe-port", metavar="PORT", help="Only the node that serves answers there. none: remove it.")
@@ -140,6 +143,7 @@ def protect(
     dns_servers: _DnsServers = None,
     dns_ttl: _DnsTtl = "",
     dns_command: _DnsCommand = "",
+    cron: _Cron = None,
 ) -> None:
     """Keep systemd units, a virtual machine or a container running.
 
@@ -172,6 +176,7 @@ def protect(
         (files.words and not units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
         (access.words and not units, "a probe port and a name come in a second step:  crm protect RESOURCE OPTIONS"),
         (data and vm, "--data is only for units and containers"),
+        (cron and not units, "--cron is only for units"),
         (name and not units, "--name is only for units"),
         ((checks or no_check) and vm, "--check and --no-check are only for units and containers"),
         ((as_proposed or test is not None) and not units, "--as-proposed and --test are only for units"),
@@ -187,6 +192,7 @@ def protect(
         if units
         else GuestRequest(agent, vm or container, places, live, address, image, options, needed, wanted)
     )
+    wish = wish.with_cron(cron or ()) if isinstance(wish, ProtectRequest) else wish
     _fulfil(context, wish, stored, as_json=as_json, accepted=as_proposed)
 
 

@@ -34,7 +34,7 @@ from crm.forecast.review.self_starting import units_of
 from crm.policy import inject
 from crm.policy.digests import DigestStore
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import config_test, databases, final_check, needs, nodes, problems, resources
+from crm.workflows.protect import config_test, cron_jobs, databases, final_check, needs, nodes, problems, resources
 from crm.workflows.protect.access import adopt as access
 from crm.workflows.protect.folders import adopt as folders
 from crm.workflows.protect.nodes import Survey
@@ -195,7 +195,9 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
     )
     takeover = _decide(target, state, replace(design, by_provider=found.by_provider), found, present)
     usable = [node for node in members if node in (*hosts.machines, *hosts.absent)]
-    subject = folders.Subject(name, units, usable, takeover.home, [each.name for each in present])
+    subject = folders.Subject(
+        name, cron_jobs.applications(units), usable, takeover.home, [each.name for each in present]
+    )
     takeover = replace(takeover, files=folders.arrange(target, state, subject, wish.folders))
 
     problems = [
@@ -232,6 +234,7 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
         settled=SETTLED,
         warnings=tuple(databases.hints(takeover.new_units, ip)),
     )
+    work = cron_jobs.added_to(work, target, configuration, hosts, wish.cron)
     work = access.added_to(config_test.added_to(work, configuration, wish.test), target, configuration, wish.access)
     return takeover.files.warning_in(work) if takeover.files else work
 
@@ -346,7 +349,8 @@ def _problems(
     if not hosts.machines:
         yield "none of its nodes is online; see:  crm status"
     may_mount = any(each.others for each in present)
-    yield from map(str, problems.of_units(hosts, list(design.units), lambda each: may_mount or takeover.copies(each)))
+    units = cron_jobs.applications(design.units)  # Only --cron gives a new node the other one.
+    yield from map(str, problems.of_units(hosts, units, lambda each: may_mount or takeover.copies(each)))
     yield from (f"{node}: {text}" for node, each in hosts.machines.items() for text in each.address.problems)
     if takeover.new_ip:
         yield from problems.of_new_address(takeover.found, design.ip, takeover.home)

@@ -18,7 +18,7 @@ from crm.forecast.rehearsal.run import Rehearser
 from crm.health.proof import Evidence, Grade, judge
 from crm.health.status.left_behind import Writes
 from crm.workflows.driver.plan import Report
-from crm.workflows.protect import nodes, ports, problems, provider_address
+from crm.workflows.protect import cron_jobs, nodes, ports, problems, provider_address
 from crm.workflows.protect.data.resources import of_service
 from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.service import Service, allowed
@@ -130,7 +130,7 @@ def _remaining(
     state: ClusterState, design: Design, service: Service, found: Survey, hosts: Survey, home: str, writes: Writes
 ) -> Iterator[str]:
     units = list(design.units)
-    last = next((each for each in reversed(units) if each.endswith(".service")), units[-1])
+    last = next((each for each in reversed(cron_jobs.applications(units)) if each.endswith(".service")), units[-1])
     again = command_line(("crm", "protect", last))
     if found.absent:
         yield f"{', '.join(found.absent)} is offline and was not checked. When it is back:  {again}"

@@ -5,13 +5,14 @@ application decides, and the others show which of its files they lack. A proposa
 user's consent, the wish is carried out as it was typed. A place that the application has chosen is proposed only if
 its user may write there on each node that has files in it.
 
-Folders go onto the service's volume if it has one, or if they have a store. The plan of `--data` decides whether the
-nodes can have a volume. If they cannot, the mirror is proposed, with the reason.
+Folders go onto a volume, so that nothing depends on recognising a database. The plan of `--data` decides whether the
+nodes can have one. If they cannot, the mirror is proposed, with the reason. A service for which the user has chosen the
+mirror keeps it, unless a new folder has a store. What belongs to each node is left out (`neighbours`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import partial
@@ -39,10 +40,12 @@ from crm.health.checks.required_checks import foreign_places
 from crm.health.proof import Proof
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Offer, Report, Run, Work
-from crm.workflows.protect import nodes, problems
+from crm.workflows.protect import neighbours, nodes, problems
 from crm.workflows.protect.data import adopt
 from crm.workflows.protect.data.request import DataRequest
 from crm.workflows.protect.data.resources import of_service
+from crm.workflows.protect.folders.resources import mirror_of
+from crm.workflows.protect.neighbours import Found
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import allowed, services
 from crm.workflows.wizards.recipes import WizardError
@@ -59,9 +62,6 @@ MAX_REASONS: Final = 2
 MAX_STEPS: Final = 3
 """A companion can have companions of its own, up to this depth."""
 FIRST_CHECK_S: Final = 10
-
-Found = Mapping[str, Mapping[str, Belongings]]
-"""By node, and then by unit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +119,7 @@ def _with_volume(
 ) -> tuple[Proposal, tuple[Work, Configuration] | None]:
     """Return the proposal with `--data` where that is due and possible, and then also its plan."""
     cib, folders = configuration.base, [each.path for each in proposal.places if not each.is_file]
-    has_volume = any(of_service(cib, each.name) for each in services(cib) if typed.is_about(each))
-    if not folders or not (has_volume or proposal.data.folders or proposal.names_store):
+    if not folders or _keeps_mirror(cib, typed, proposal):
         return proposal, None
     files, given = proposal.wish.folders, proposal.data
     mirrored = tuple(each for each in files.added if each not in folders)
@@ -130,14 +129,23 @@ def _with_volume(
     try:
         data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source or typed.folders.source)
         work = adopt.plan(target, trial, wish, data)
-    except WizardError as error:
-        why = "; ".join(map(str, error.problems[:MAX_REASONS])) or str(error)
+    except (ApiError, WizardError) as error:
+        reasons = error.problems[:MAX_REASONS] if isinstance(error, WizardError) else [error.message]
+        why = "; ".join(map(str, reasons)) or str(error)
         facts = (*proposal.facts, f"--data would lose no flushed write, but {why}")
         return replace(
             proposal, wish=replace(proposal.wish, folders=replace(files, lacks_volume=True)), facts=facts
         ), None
     facts = tuple(each.removesuffix(f" {mirror_attributes.STORE_RISK}.") for each in proposal.facts)
     return replace(proposal, wish=wish, data=data, facts=facts), (work, trial)
+
+
+def _keeps_mirror(cib: _Element, typed: ProtectRequest, proposal: Proposal) -> bool:
+    """Return whether the user has chosen the mirror for this service, now or earlier, and nothing speaks against it."""
+    own = [each.name for each in services(cib) if typed.is_about(each)]
+    has_volume = proposal.data.folders or any(of_service(cib, each) for each in own)
+    has_mirror = replace(typed.folders, source="", removed=()).words or mirror_of(cib, *own) is not None
+    return bool(has_mirror) and not (has_volume or proposal.names_store)
 
 
 def _with(work: Work, proposal: Proposal, declined: Sequence[str] = ()) -> Work:
@@ -190,14 +198,10 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
     ask = partial(_ask, target, followed=followed, foreign=foreign)
     found = {node: ask(node, units) for node in online}
     home = max(found, key=lambda node: _claim(found[node]))
-    companions: list[str] = []
-    for _ in range(MAX_STEPS):
-        offered = dict.fromkeys(name for each in found[home].values() for name in each.companions)
-        new = [each for each in offered if each not in {*taken, *found[home]} and not known_agents.of_unit(each).wizard]
-        for node in online if new else ():
-            found[node] |= ask(node, new)
-        companions += (each for each in new if all(found[node][each].installed for node in online))
+    companions, apart = _companions(found, home, taken, ask)
     found = {node: {unit: each[unit] for unit in (*units, *companions)} for node, each in found.items()}
+    if folders := neighbours.folders(found, home):  # The node then names what lies beside them.
+        found[home] = _ask(target, home, list(found[home]), (*followed, *folders), (*foreign, *folders))
     wanted, seen = [each.path for each in _wanted(found, home)], (each.places for each in found[home].values())
     if chosen := [each.path for places in seen for each in places if each.chosen_by and _is_in(each.path, wanted)]:
         # A node tells its rights for the places that follow.
@@ -205,9 +209,45 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
         rights |= {node: dict.fromkeys(found[home], Belongings()) for node in hosts if node not in online}
         found[home] = {unit: _confirmed(each, chosen, unit, rights) for unit, each in found[home].items()}
     has_address = bool(wish.ip or wish.access.words or any(each.addresses or each.access for each in own))
+    cron = _cron_files(found, taken) if len(online) == len(hosts) else []
     # With a resource's name, the units of the command must be those of the resource.
-    base = replace(wish, units=tuple(units)) if companions and own else wish
-    return judge(base, found, home, companions, has_address=has_address)
+    base = replace(wish, units=tuple(units)) if (companions or cron) and own else wish
+    proposal = judge(base, found, home, companions, cron, has_address=has_address)
+    return replace(proposal, facts=(*proposal.facts, *neighbours.described(apart, folders)))
+
+
+def _companions(
+    found: dict[str, dict[str, Belongings]],
+    home: str,
+    taken: Collection[str],
+    ask: Callable[[str, Sequence[str]], Mapping[str, Belongings]],
+) -> tuple[list[str], list[str]]:
+    """Return the companions, and those that belong to each node instead. Add the answers about both to `found`."""
+    units, companions, apart = list(found[home]), list[str](), list[str]()
+    for _ in range(MAX_STEPS):
+        offered = dict.fromkeys(name for unit in (*units, *companions) for name in found[home][unit].companions)
+        new = [each for each in offered if each not in {*taken, *found[home]} and not known_agents.of_unit(each).wizard]
+        for node in found if new else ():
+            found[node] |= ask(node, new)
+        for unit in (each for each in new if all(answers[each].installed for answers in found.values())):
+            (apart if neighbours.is_of_each_node(unit, units, found) else companions).append(unit)
+    return companions, apart
+
+
+def _cron_files(found: Found, taken: Collection[str]) -> list[str]:
+    """Return the files whose jobs can become the service's. Those of an interrupted command have moved already."""
+    if not all(each.has_cron for answers in found.values() for each in answers.values()):
+        return []
+    answers = (each for own in found.values() for unit, each in own.items() if not known_agents.of_unit(unit).wizard)
+    files = {file for each in answers for file, unit in each.cron_files.items() if unit not in taken}
+    mixed = (file for own in found.values() for file in _mixed(own))
+    return sorted(files.difference(mixed))
+
+
+def _mixed(answers: Mapping[str, Belongings]) -> set[str]:
+    """Return the files of a node that also have jobs of others."""
+    whole = {file for each in answers.values() for file in each.cron_files}
+    return {file for each in answers.values() for file in each.cron_jobs} - whole
 
 
 def _confirmed(own: Belongings, asked: Sequence[str], unit: str, others: Found) -> Belongings:
@@ -227,18 +267,25 @@ def _confirmed(own: Belongings, asked: Sequence[str], unit: str, others: Found) 
     return replace(own, places=places, refused=refused)
 
 
-def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[str], *, has_address: bool) -> Proposal:
+def judge(
+    wish: ProtectRequest,
+    found: Found,
+    home: str,
+    companions: Sequence[str],
+    cron: Sequence[str] = (),
+    *,
+    has_address: bool,
+) -> Proposal:
     """Return the proposal for the answers of the nodes."""
     # If it runs on several nodes or on none, only the user knows whose files count.
     here, alone = found[home], [node for node, each in found.items() if _runs(each)] == [home]
     places = [
         each for each in _wanted(found, home) if not _is_in(each.path, (*wish.folders.added, *wish.folders.removed))
     ]
-    proposed = _with_places(replace(wish, units=(*wish.units, *companions)), places, home if alone else "")
-    facts = [f"State: {each.path} ({each.why})." for each in places]
-    stores = [store for each in places for store in each.stores]
-    facts += [f"Stores: {listed(stores, MAX_NAMED)}. {mirror_attributes.STORE_RISK}."] if stores else []
-    facts += [f"Companions: {', '.join(companions)}."] if companions else []
+    cron = [each for each in cron if each not in wish.cron]
+    whole = replace(wish, units=(*wish.units, *companions), cron=(*wish.cron, *cron))
+    proposed = _with_places(whole, places, home if alone else "")
+    facts = list(_of_additions(places, companions, cron))
     facts += _of_settings(here, proposed.folders.added)
     ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
     facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
@@ -248,14 +295,24 @@ def judge(wish: ProtectRequest, found: Found, home: str, companions: Sequence[st
         for unit, each in here.items()
         if each.has_more
     )
-    left = [*_by_hand(here), *_differences(found, proposed.folders.added)]
+    left = [*_by_hand(here, proposed.cron), *_differences(found, proposed.folders.added)]
     if ports and not has_address:
         left.append(
             f"Its clients need an address that moves with it:  "
             f"{command_line(('crm', 'protect', wish.units[0], '--ip', 'ADDRESS'))}"
         )
-    gaps = (*(each.path for each in places), *companions)
-    return Proposal(proposed, tuple(facts), tuple(left), gaps, bool(stores), tuple(places))
+    gaps = (*(each.path for each in places), *companions, *cron)
+    return Proposal(proposed, tuple(facts), tuple(left), gaps, any(each.stores for each in places), tuple(places))
+
+
+def _of_additions(places: Sequence[Place], companions: Sequence[str], cron: Sequence[str]) -> Iterator[str]:
+    yield from (f"State: {each.path} ({each.why})." for each in places)
+    if stores := [store for each in places for store in each.stores]:
+        yield f"Stores: {listed(stores, MAX_NAMED)}. {mirror_attributes.STORE_RISK}."
+    if companions:
+        yield f"Companions: {', '.join(companions)}."
+    if cron:
+        yield f"Cron jobs: {', '.join(cron)}."
 
 
 def _with_places(wish: ProtectRequest, places: Sequence[Place], source: str) -> ProtectRequest:
@@ -310,17 +367,18 @@ def _refused(here: Mapping[str, Belongings], wish: ProtectRequest) -> Iterator[s
             )
 
 
-def _by_hand(here: Mapping[str, Belongings]) -> Iterator[str]:
+def _by_hand(here: Mapping[str, Belongings], moving: Sequence[str]) -> Iterator[str]:
     for path in dict.fromkeys(path for each in here.values() for path in each.with_host_name):
         yield (
             f"{path} has the name of its host, so the application will not find these data on another node. "
             "Give it a name that is the same on all nodes."
         )
-    jobs = {file: unit for unit, each in reversed(list(here.items())) for file in each.cron_jobs}
+    jobs = {file: unit for unit, each in reversed(list(here.items())) for file in each.cron_jobs if file not in moving}
     for file, unit in sorted(jobs.items()):
         yield (
-            f"cron runs the job in {file} wherever that file is, also on a spare. Give it to each node, "
-            f"and begin its command with:  {command_line(('systemctl', '-q', 'is-active', unit))} &&"
+            f"cron runs the job in {file} wherever that file is, also on a spare. Move it to a file of its own in "
+            "/etc/cron.d on each node, and name that with --cron. "
+            f"Or begin its command with:  {command_line(('systemctl', '-q', 'is-active', unit))} &&"
         )
 
 
@@ -329,7 +387,11 @@ def _differences(found: Found, mirrored: Sequence[str]) -> Iterator[str]:
         node: {path: mark for each in own.values() for path, mark in each.settings.items()}
         for node, own in found.items()
     }
-    paths = [path for path, _, _ in node_comparison.setting_differences(marks) if not _is_in(path, mirrored)]
+    generated = ([path for each in own.values() for path in each.generated] for own in found.values())
+    differing = {path for path, _, _ in node_comparison.setting_differences(marks)}
+    paths = sorted(
+        each for each in differing - node_comparison.generated_everywhere(generated) if not _is_in(each, mirrored)
+    )
     yield from (problems.difference(path, found) for path in paths[:MAX_NAMED])
     if paths[MAX_NAMED:]:
         yield f"{len(paths) - MAX_NAMED} more settings differ. See:  crm status"

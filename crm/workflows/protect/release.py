@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
-from agents.services.units.facts import Order
+from agents.services.units.facts import Order, is_cron_unit
 from crm.admin.editing import elements
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import forget, resource_in, settle
@@ -27,7 +27,7 @@ from crm.admin.verbs.target import edit
 from crm.forecast.review.dependencies import GROUP, Dependencies
 from crm.policy import needs
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import nodes, resources
+from crm.workflows.protect import cron_jobs, nodes, resources
 from crm.workflows.protect import problems as obstacles
 from crm.workflows.protect.access import adopt as access
 from crm.workflows.protect.access.resources import keep_last, of_service
@@ -122,7 +122,9 @@ class Return:
             folders.remove_record(cib, self.mirror)
 
     def _done(self, found: Survey) -> Iterator[str]:
-        for unit in self.units:
+        for unit in filter(is_cron_unit, self.units):
+            yield f"cron has the jobs of {unit} again, and runs them on each node."
+        for unit in cron_jobs.applications(self.units):
             for node in found.running(unit):
                 boot = "starts" if found.of(unit)[node].enabled else "does not start"
                 yield f"{unit} runs on {node} under systemd, and {boot} there at boot."
@@ -133,6 +135,9 @@ class Return:
                 )
 
     def _remaining(self, found: Survey) -> Iterator[str]:
+        for unit in filter(is_cron_unit, self.units):
+            for node in found.absent:
+                yield f"{node} is offline. Its cron jobs stay in {cron_jobs.folder_of(unit)}, and do not run."
         routed = (each.address for each in found.machines.values() if each.address.assigned_to)
         if address := next(routed, None):
             yield f"{address.provider} goes on routing {self.ips[0]} to {address.assigned_to}, until you change that."
@@ -153,6 +158,8 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     if name != service.name:
         triggers = {trigger for each in found.of(unit_name(name)).values() for trigger in each.triggers}
         units = tuple(unit for unit in units if unit == unit_name(name) or unit in triggers)
+        if {*cron_jobs.applications(service.units)} <= {*units}:  # Jobs do not stay without their application.
+            units = tuple(service.units)
     staying = {unit: element.get("id", "") for unit, element in service.units.items() if unit not in units}
     checks = () if staying else tuple(ids((*service.checks.values(), *of_service(cib, service.name))))
     leaving = tuple(ids([*(() if staying else service.addresses.values()), *(service.units[unit] for unit in units)]))
@@ -174,16 +181,19 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         mirror=mirror,
     )
     back.assume(configuration)
-    steps = tuple(
-        f"systemd takes {unit} back{''.join(f', still running on {node}' for node in found.running(unit))}."
-        for unit in units
-    )
+    steps = tuple(_step(unit, found) for unit in units)
     alone = (
         f"{service.name} will move without {', '.join(units)}. If its check needs that unit, it fails on other nodes."
     )
     questions = [f"The cluster will no longer know that {one} needs {other}." for one, other in ended]
     work = back.work(service.name, steps, (*questions, *([alone] if staying and service.checks else [])))
     return work if staying else access.leaving(work, cib, service.name)
+
+
+def _step(unit: str, found: Survey) -> str:
+    if is_cron_unit(unit):
+        return f"{unit} ends its running jobs, and is removed. cron gets its files back."
+    return f"systemd takes {unit} back{''.join(f', still running on {node}' for node in found.running(unit))}."
 
 
 def _named(cib: _Element, name: str) -> Service:

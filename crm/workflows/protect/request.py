@@ -11,6 +11,7 @@ from agents.common.foreign_text import command_line
 from agents.common.formats.step_values import UNIT_NAME
 from agents.common.net.health_check import url_of
 from agents.runner.systemd.units import unit_name
+from agents.services.units.facts import CRON_FILE
 from crm.cib.values import ID
 from crm.workflows.protect.access.request import AccessRequest
 from crm.workflows.protect.folders.request import FolderRequest
@@ -56,6 +57,8 @@ class ProtectRequest:
     test: str | None = None
     """The user's test of the settings. "": none."""
     access: AccessRequest = field(default_factory=AccessRequest)
+    cron: tuple[str, ...] = ()
+    """The files whose jobs are to run only on the service's node."""
 
     @classmethod
     def of(
@@ -94,6 +97,13 @@ class ProtectRequest:
         )
         return replace(made, test=test and test.strip())
 
+    def with_cron(self, files: Sequence[str]) -> ProtectRequest:
+        """Return the wish with further files of cron. Raise WizardError with all mistakes."""
+        expected = "expected a file in /etc/cron.d, in /etc/cron.daily or the like, or a crontab in /var/spool/cron"
+        if problems := [f"--cron is {each!r}; {expected}" for each in files if not CRON_FILE.fullmatch(each)]:
+            raise WizardError("nothing was changed", problems)
+        return replace(self, cron=tuple(dict.fromkeys((*self.cron, *files))))
+
     def is_about(self, service: Service) -> bool:
         names = {*service.units, *map(unit_name, (service.name, *service.members))}
         is_named = not names.isdisjoint(self.units) or service.name == self.name
@@ -105,6 +115,7 @@ class ProtectRequest:
         options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
         words = [word for option, values in options.items() for value in values if value for word in (option, value)]
         words += self.access.words
+        words += [word for each in self.cron for word in ("--cron", each)]
         words += [*self.folders.words, *self.needs.words, *(() if self.test is None else ("--test", self.test))]
         return command_line(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
 

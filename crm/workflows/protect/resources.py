@@ -76,7 +76,7 @@ def write(configuration: Configuration, design: Design) -> Service:
     root = configuration.root
     known = services(root)
     present = {unit: element for each in known for unit, element in each.units.items()}
-    units = [_unit(configuration, unit, present.get(unit), *limits) for unit, limits in design.units.items()]
+    units = [unit_in(configuration, unit, present.get(unit), *limits) for unit, limits in design.units.items()]
     if design.name not in (each.name for each in known):
         new_group(configuration, design.name, units[0].get("id", ""))
     group = resource_in(root, design.name)
@@ -121,7 +121,7 @@ def new_group(configuration: Configuration, name: str, member: str) -> None:
     generated_settings.give(root, group, {**STICKY, **generated_settings.SERVICE})
 
 
-def _unit(configuration: Configuration, unit: str, element: _Element | None, start_s: int, stop_s: int) -> _Element:
+def unit_in(configuration: Configuration, unit: str, element: _Element | None, start_s: int, stop_s: int) -> _Element:
     """Return the primitive of a unit. Timeouts only grow."""
     root = configuration.root
     if element is None:

@@ -47,7 +47,9 @@ def address(given: str) -> str:
 
 
 def of_application(call: Call) -> Values:
-    order = _with_units(lists(call, "units", "stop", "checks", beside=("ip",)))
+    order = _with_units(lists(call, "units", "stop", "checks", "cron", beside=("ip",)))
+    if not order["cron"]:  # A member of 0.5.0 does not know it.
+        del order["cron"]
     return {**order, "ip": address(given) if (given := call.text("ip")) else ""}
 
 

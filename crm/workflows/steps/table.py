@@ -70,12 +70,13 @@ FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
 
 _FENCING_LOOKS: Final = tuple(Step(FENCING, name, LOOK_S) for name in ("look", "disk", "arbiter"))
 METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
-    "application.inspect": (Step(APPLICATION, "inspect", LOOK_S), Step(APPLICATION, "ask", LOOK_S)),
+    "application.inspect": tuple(Step(APPLICATION, name, LOOK_S) for name in ("inspect", "ask", "cron")),
     "application.discover": (Step(DISCOVERY, "discover", LOOK_S),),
     "application.prepare": (
         Step(APPLICATION, "reserve", HOUR_S, "added the address {ip} on {node}"),
         Step(APPLICATION, "cancel", HOUR_S, "removed the address {ip} from {node}"),
         Step(APPLICATION, "take", HOUR_S, "took {units} over from systemd on {node}"),
+        Step(APPLICATION, "take-cron", HOUR_S, "moved cron jobs to {units} on {node}"),
         Step(APPLICATION, "give", HOUR_S, "gave {units} back to systemd on {node}"),
     ),
     "guest.inspect": (Step(GUEST, "find", 120), Step(GUEST, "check", 120)),

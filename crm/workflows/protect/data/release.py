@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 from agents.common.foreign_text import command_line
 from agents.keeper.set_aside import with_reserve
 from agents.runner.systemd.units import unit_name
+from agents.services.units.facts import is_cron_unit
 from agents.storage.drbd.facts import Host, Order
 from crm.admin.editing import elements
 from crm.admin.editing.configuration import Configuration
@@ -31,7 +32,7 @@ from crm.admin.verbs.resources import find, places, state_in
 from crm.forecast.review import volumes
 from crm.forecast.review.dependencies import Dependencies
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import problems
+from crm.workflows.protect import cron_jobs, problems
 from crm.workflows.protect.data import choices, moving, nodes, resources, service_volume
 from crm.workflows.protect.data.moving import Move, committing
 from crm.workflows.protect.data.resources import Parts
@@ -156,8 +157,10 @@ def _without_volume(cib: _Element, parts: Parts, home: str) -> _Element:
 
 def _problems(state: ClusterState, service: Service, name: str, parts: Parts, home: str) -> Iterator[str]:
     yield from problems.unsettled(state)
-    if name != service.name and sum(each.endswith(".service") for each in service.units) > 1:
+    if name != service.name and sum(each.endswith(".service") for each in cron_jobs.applications(service.units)) > 1:
         yield f"it shares the volume of {service.name}; expected:  crm unprotect {service.name}"
+    elif is_cron_unit(unit_name(name)):
+        yield f"its jobs need the volume of {service.name}; expected:  crm unprotect {service.name}"
     if parts.phase is Phase.ADDING:
         giving_up = command_line(("crm", "protect", service.name))
         yield f"a folder is being added to its volume; repeat that command, or give it up:  {giving_up}"

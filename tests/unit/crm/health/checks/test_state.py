@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -237,3 +238,33 @@ def test_the_command_for_a_place_that_the_application_has_chosen_overrules_no_ot
     found = read(cib := cluster(), overview(cib, n1=own, n2=result()), NOW).verdict.problems
     (remedy,) = (each.remedy for each in found if each.code == "state-left-behind")
     assert "crm protect shop --folder /srv/a\n" in remedy
+
+
+MIRROR = """primitive shop-files ocf:vigil:Folders params paths=/srv/old
+clone shop-folders shop-files meta promotable=true
+colocation with-files inf: shop shop-folders:Promoted
+order after-files Mandatory: shop-folders:promote shop:start
+"""
+
+
+@pytest.mark.parametrize(
+    ("more", "has_drbd", "option"), [("", True, "--as-proposed"), ("", False, "--folder"), (MIRROR, True, "--folder")]
+)
+def test_the_remedy_for_a_written_place_fits_what_the_service_uses_or_can_use(more, has_drbd, option):
+    results = {"n1": Result(written=["/srv/a"], has_drbd=True), "n2": Result(has_drbd=has_drbd)}
+    cib = cluster(SHOP + more)
+    about = overview(cib, **{node: replace(each, settings_since_s=NOW) for node, each in results.items()})
+    (found,) = (each for each in read(cib, about, NOW).verdict.findings if each.code == "state-left-behind")
+    assert f"crm protect shop {option}" in found.remedy
+
+
+def test_the_rest_of_a_folder_is_no_state_if_a_neighbour_uses_it_and_the_unit_does_not(tmp_path, look, monkeypatch):
+    for name in ("metrics/a", "texts/b", "keys/c", "open/d"):
+        made(tmp_path / "shop" / name)
+    monkeypatch.setattr(state_folders.State, "_declared", lambda _: [(f"{tmp_path}/shop", "it is declared")])
+    monkeypatch.setattr(
+        state_folders.State, "neighbours", {"x": [f"{tmp_path}/shop/{each}" for each in ("texts", "open")]}
+    )
+    with (tmp_path / "shop/open/d").open("a"):
+        found = look([f"{tmp_path}/shop/metrics"]).places
+    assert [path for path, each in found.items() if each.written] == ["shop/keys", "shop/open"]

@@ -18,7 +18,7 @@ from test_protect_data import (
 
 from agents.services.units.facts import Belongings, Place
 from agents.storage.drbd.facts import MIB, Gauge, Order, Room
-from crm.admin.editing.configuration import Mode
+from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.resources import state_in
 from crm.health.checks.results import Results
@@ -26,8 +26,12 @@ from crm.health.status import read as status
 from crm.policy import inject, service_parts
 from crm.policy.replicas import drbd_bans
 from crm.workflows.driver import driver
+from crm.workflows.driver.plan import Work
+from crm.workflows.protect import proposal
 from crm.workflows.protect.data import resources
 from crm.workflows.protect.folders import adopt as folders
+from crm.workflows.protect.folders.request import FolderRequest
+from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import Phase, allowed
 
 GIB = 1024 * MIB
@@ -262,6 +266,21 @@ def test_a_store_is_proposed_for_a_volume(monkeypatch, capsys):
     assert crm("--force protect shop --as-proposed") == 0 and cluster.folders == ("/srv/shop",)
     cluster.places = [Place(MORE, "it writes there", firm=True)]
     assert crm("--force protect shop --as-proposed") == 0 and cluster.folders == ("/srv/shop", MORE)
+
+
+def test_state_without_a_known_store_gets_a_volume_too(monkeypatch, capsys):
+    cluster = Serving(monkeypatch, line="")
+    cluster.places = [replace(STORE, stores=())]
+    assert crm("--preview protect shop") == 0
+    assert "Proposed command: crm protect shop.service --data /srv/shop" in said(capsys)
+
+
+def test_the_user_who_has_chosen_the_mirror_keeps_it(monkeypatch):
+    cluster, wish = Serving(monkeypatch, line=""), ProtectRequest.of(["shop"], folders=FolderRequest.of([MORE]))
+    cluster.places = [replace(STORE, stores=())]
+    monkeypatch.setattr(proposal.adopt, "plan", lambda _, __, wish, data: Work("shop", f"{wish.line} {data.words}"))
+    line = proposal.plan(cluster, Configuration(cluster.cib), wish, accepted=True).line
+    assert "--folder /srv/shop" in line and "--data" not in line
 
 
 def test_without_drbd_the_mirror_is_proposed_with_the_reason(monkeypatch, capsys):

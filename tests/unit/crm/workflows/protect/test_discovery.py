@@ -2,9 +2,11 @@
 
 import pytest
 
+from agents.checks.notes import Notes
 from agents.runner import unit_properties
-from agents.services.units import discovery, inspection, state_folders
+from agents.services.units import discovery, inspection, neighbours, state_folders
 from agents.services.units.facts import Unit
+from agents.services.units.settings import UnitSettings
 
 SHOP = {"Id": "shop.service", "StateDirectory": "shop", "User": "shopper", "ConsistsOf": "feed.service"}
 OTHERS = {
@@ -22,17 +24,23 @@ OTHERS = {
 def found(tmp_path, monkeypatch):
     shown = {name: {"Id": name, **each} for name, each in OTHERS.items()}
     shown["nightly.service"] = {"Id": "nightly.service", "ExecStart": "/bin/tar cf /backup /var/lib/shop"}
+    shown["cron.service"] = {"ActiveState": "active"}
     files = {
         **{f"etc/systemd/system/{name}": "" for name in ("shop@.service", *OTHERS)},
         "etc/cron.d/by-folder": "MAILTO=x\n0 1 * * * root find /var/lib/shop/old -delete",
         "etc/cron.d/guarded": "@daily shopper systemctl -q is-active shop && report",
         "etc/cron.d/other": "# 0 1 * * * shopper report\n0 1 * * * root report",
         "etc/cron.daily/script": "#!/bin/sh\ncd /var/lib/shop\n",
+        "etc/cron.d/mixed": "0 1 * * * shopper report\n0 2 * * * root fstrim /",
+        "etc/cron.d/boot": "@reboot shopper warm-up",
+        "etc/cron.d/old.dpkg-old": "0 1 * * * shopper report",
+        "usr/sbin/cron": "",
         "var/spool/cron/crontabs/shopper": "*/5 * * * * report",
     }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
     monkeypatch.setattr(discovery, "ROOT", tmp_path)
     monkeypatch.setattr(discovery, "has_systemd", lambda: True)
     monkeypatch.setattr(discovery, "run", lambda *_: "\n".join(f"{each} loaded active" for each in OTHERS))
@@ -64,7 +72,15 @@ def test_a_packaged_unit_that_runs_a_script_of_the_application_is_a_companion(fo
 
 
 def test_cron_jobs_are_named_until_they_ask_for_the_active_node(found):
-    assert [each.rpartition("/")[2] for each in found.cron_jobs] == ["by-folder", "script", "shopper"]
+    assert [each.rpartition("/")[2] for each in found.cron_jobs] == ["boot", "by-folder", "mixed", "script", "shopper"]
+
+
+def test_a_file_can_move_if_all_its_jobs_are_the_applications(found):
+    assert list(found.cron_files) == [
+        "/etc/cron.d/by-folder",
+        "/etc/cron.daily/script",
+        "/var/spool/cron/crontabs/shopper",
+    ]
 
 
 def test_a_folder_behind_a_link_is_state_that_does_not_follow(found, tmp_path, monkeypatch):
@@ -79,3 +95,24 @@ def test_a_folder_behind_a_link_is_state_that_does_not_follow(found, tmp_path, m
     (place,) = discovery.belongings("shop.service", followed[:1]).places
     assert place.path == followed[1] and place.firm and "site/uploads leads there" in place.why
     assert not discovery.belongings("shop.service", followed).places
+
+
+def test_a_neighbour_shares_no_code_with_the_application(monkeypatch, tmp_path):
+    def unit(name, line, **more):
+        start = f"{{ path={line.split()[0]} ; argv[]={line} ; ignore_errors=no }}"
+        return f"Id={name}\nFragmentPath=/etc/systemd/system/{name}\nExecStart={start}\n" + "".join(
+            f"{key}={value}\n" for key, value in more.items()
+        )
+
+    running = (
+        unit("exporter.service", "/usr/local/bin/export --texts=/var/lib/shop/texts", StateDirectory="export"),
+        unit("worker.service", "/opt/shop/work /var/lib/shop/queue"),
+        unit("mailer.service", "/usr/bin/mail", WorkingDirectory="/opt/shop"),
+    )
+    monkeypatch.setattr(neighbours, "has_systemd", lambda: True)
+    monkeypatch.setattr(neighbours, "run", lambda _, verb, *more: "\n".join(running) if verb == "show" else "a.service")
+    shown = {"Id": "shop.service", "ExecStart": "{ path=/opt/shop/serve ; argv[]=serve ; ignore_errors=no }"}
+    found = neighbours.of(UnitSettings(Unit("shop.service"), [shown], Notes(), lambda _: False))
+    assert list(found) == ["exporter.service"] and {"/var/lib/export", "/var/lib/shop/texts"} <= {
+        *found["exporter.service"]
+    }

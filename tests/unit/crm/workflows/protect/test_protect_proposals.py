@@ -1,7 +1,7 @@
 """What `crm protect` proposes, and who accepts it."""
 
 import sys
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from types import SimpleNamespace
 
 import pytest
@@ -10,7 +10,7 @@ from test_protect_plans import IP, Nodes
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.version import VERSION
-from agents.services.units.facts import Belongings, Place
+from agents.services.units.facts import Belongings, CronFiles, Place
 from crm.admin.editing.configuration import Configuration
 from crm.console.drafts import Draft, examine
 from crm.console.forms.entries import Entries, form_for
@@ -18,7 +18,7 @@ from crm.console.html import Html
 from crm.console.pages.action import DISTURBING, WORDS, place
 from crm.shell.run_workflow import Dialog
 from crm.workflows.driver.plan import Offer, Work
-from crm.workflows.protect import proposal
+from crm.workflows.protect import neighbours, proposal, release
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.wizards.recipes import WizardError
@@ -168,3 +168,104 @@ def test_a_node_that_is_off_confirms_no_place_that_the_application_has_chosen():
     found = proposal.propose(nodes, cib, ProtectRequest.of(["shop"], IP))
     assert found.wish.folders.added == ("/srv/b",)
     assert any("/srv/a is left out" in each and "not confirmed by n1" in each for each in found.facts)
+
+
+def answering(**answers):
+    """Return nodes whose answers are given by node, and then by the stem of the unit."""
+    nodes = Discovering()
+    nodes.of = lambda unit, node: replace(answers[node].get(unit.partition(".")[0], Belongings()), installed=True)
+    return nodes
+
+
+@pytest.mark.parametrize(
+    ("is_neighbour", "runs_everywhere", "ports", "is_proposed"),
+    [
+        (True, False, [], False),
+        (True, True, ["TCP 9100"], False),
+        (True, True, [], True),
+        (False, False, ["TCP 1"], True),
+    ],
+)
+def test_what_runs_on_each_node_for_itself_is_no_companion(is_neighbour, runs_everywhere, ports, is_proposed):
+    shop = Belongings(companions=["x.service"], neighbours={"x.service": {}} if is_neighbour else {}, running=True)
+    other = Belongings(running=True, ports=ports)
+    nodes = answering(n1={"shop": replace(shop, running=runs_everywhere), "x": other}, n2={"shop": shop, "x": other})
+    found = proposal.propose(nodes, nodes.edit.root, ProtectRequest.of(["shop"], IP))
+    assert ("x.service" in found.wish.units) is is_proposed
+    assert any("x.service is left out" in each for each in found.facts) is not is_proposed
+
+
+@pytest.mark.parametrize(
+    ("home", "spare", "is_left_out"),
+    [(True, {"/a": True}, True), (False, {"/a": False}, True), (True, {"/a": False}, False), (False, {}, False)],
+)
+def test_the_folder_of_a_neighbour_is_left_out_unless_only_the_active_node_has_its_data(home, spare, is_left_out):
+    found = {
+        node: {"shop.service": Belongings(neighbours={"x.service": folders})}
+        for node, folders in (("n1", {"/a": home}), ("n2", spare))
+    }
+    assert neighbours.folders(found, "n1") == ({"/a": "x.service"} if is_left_out else {})
+
+
+def test_a_file_that_packages_generate_is_not_named_as_a_difference():
+    found = {
+        node: {"shop.service": Belongings(settings={"/etc/a": node, "/etc/key": node}, generated=["/etc/key"])}
+        for node in ("n1", "n2")
+    }
+    (left,) = proposal.judge(ProtectRequest(("shop.service",)), found, "n1", (), has_address=True).left
+    assert left.startswith("/etc/a differs")
+
+
+JOBS = "/etc/cron.d/shop"
+
+
+class WithCron(Discovering):
+    def __init__(self, **spare):
+        super().__init__()
+        self.spare, self.moved = spare, ""
+
+    def of(self, unit, node):
+        found = Belongings(installed=True, running=node == "n2", has_cron=True, cron_files={JOBS: self.moved})
+        return replace(found, **self.spare) if node == "n1" else found
+
+    def call(self, method, /, **params):
+        if params.get("step") == "cron":
+            return asdict(CronFiles(present=[JOBS], is_due=not self.moved))
+        return super().call(method, **params)
+
+
+def test_cron_jobs_become_the_last_unit_of_the_service_and_leave_with_it():
+    nodes = WithCron()
+    assert nodes.propose().offer.line == f"crm protect shop.service --ip {IP} --cron {JOBS}"
+    work = nodes.propose(accepted=True)
+    assert "group shop shop-ip shop.service cron-of-shop.service" in nodes.edit.text()
+    assert [each.text for each in work.actions][-2:] == [f"Take {JOBS} over from cron on n{each}." for each in (1, 2)]
+    nodes.moved = "cron-of-shop.service"
+    assert nodes.propose().offer is None and not nodes.edit.changed
+    nodes.units["n2"] = replace(nodes.units["n2"], running=False)
+    release.plan(nodes, edit := Configuration(nodes.edit.root), "shop.service")
+    assert "primitive" not in edit.text()
+
+
+def test_jobs_that_an_interrupted_command_has_moved_are_proposed_again():
+    nodes = WithCron()
+    nodes.moved = "cron-of-shop.service"
+    assert f"--cron {JOBS}" in nodes.propose().offer.line
+
+
+@pytest.mark.parametrize("spare", [{"has_cron": False}, {"cron_files": {}, "cron_jobs": [JOBS]}])
+def test_jobs_stay_if_a_node_has_no_cron_or_has_jobs_of_others_in_the_file(spare):
+    assert WithCron(**spare).propose().offer is None
+
+
+@pytest.mark.parametrize("file", ["/etc/crontab", "/etc/cron.d/../shadow", "/etc/cron.d/a\n", "shop", "/etc/cron.d/.a"])
+def test_only_files_of_cron_can_be_named(file):
+    with pytest.raises(WizardError, match="nothing was changed"):
+        ProtectRequest.of(["shop"]).with_cron([file])
+
+
+def test_a_preview_says_whose_plan_it_shows():
+    said = []
+    shell = SimpleNamespace(warn=said.append, force=False, preview=True)
+    assert Dialog(shell).propose(Work("shop", "", offer=Offer("crm protect shop worker", print))) is None
+    assert "that of your command" in said[-1] and "--as-proposed" in said[-1]

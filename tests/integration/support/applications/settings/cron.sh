@@ -1,0 +1,1 @@
+# The test of cron jobs has its own settings.
