@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pwd
 import subprocess
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -30,7 +31,8 @@ def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", lab.shared / "key"], check=True)
         with ThreadPoolExecutor() as threads:
             list(threads.map(lambda node: _install(made, node, applications), lab.nodes))
-        for user in (each.user for each in applications if each.user):
+        # The nodes share the accounts that the host has already.
+        for user in {each.user for each in applications if each.user} - {each.pw_name for each in pwd.getpwall()}:
             assert made.sh("n1", f"id -u {user}") != made.sh("n2", f"id -u {user}")
         made.wait_formed()
         made.configure(
