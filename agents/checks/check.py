@@ -14,6 +14,7 @@ from agents.common.foreign_text import written_path
 
 _CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
 _PLACES: Final = ("written", "chosen", "follows", "dispensable", "generated")
+_BY_PATH: Final = ("files", "settings", "contents", "unordered")
 MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
 SCRIPTS: Final = (".py", ".sh", ".js", ".mjs", ".jar", ".rb", ".pl", ".php", ".dll")
 """The endings of files that an interpreter runs."""
@@ -80,6 +81,8 @@ class Result:
     """The time of this node's first look at them. 0: it could not note that. None: it does not compare settings."""
     generated: Sequence[str] = ()
     """The settings that a package has generated on this node (`agents.checks.generated_files`)."""
+    unordered: Mapping[str, str] = field(default_factory=dict)
+    """For each setting whose order means nothing, a digest of its sorted lines (`agents.checks.assignments`)."""
     written: Sequence[str] = ()
     """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there.
 
@@ -119,11 +122,9 @@ class Result:
 
     def with_paths(self, form: Callable[[str], str]) -> Result:
         """Return the result with another form of the paths that the nodes compare and show."""
-        files, settings, contents = (
-            {form(path): value for path, value in each.items()} for each in (self.files, self.settings, self.contents)
-        )
         places: dict[str, Any] = {name: tuple(map(form, getattr(self, name))) for name in _PLACES}
-        return replace(self, files=files, settings=settings, contents=contents, **places)
+        places |= {name: {form(path): value for path, value in getattr(self, name).items()} for name in _BY_PATH}
+        return replace(self, **places)
 
 
 def lacks_network(result: Result) -> bool:

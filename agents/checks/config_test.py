@@ -106,8 +106,14 @@ def judged(
     obstacles = [each for test in tests for each in _tried(test, notes, basis, settings, comes_later)]
     missing = (path for path in named if obstacles and not os.path.exists(path))
     generated = generated_files.among(settings, notes)
+    unordered = {path: digest for path, digest in settings.unordered.items() if path in marks}
     return Result(
-        obstacles, stamps=watched | stamps(*missing), settings=marks, settings_since_s=since_s, generated=generated
+        obstacles,
+        stamps=watched | stamps(*missing),
+        settings=marks,
+        settings_since_s=since_s,
+        generated=generated,
+        unordered=unordered,
     )
 
 

@@ -62,6 +62,12 @@ def generated_everywhere(generated: Iterable[Collection[str]]) -> set[str]:
     return set.intersection(*each_node) if each_node else set()
 
 
+def equal_but_for_order(unordered: Iterable[Mapping[str, str]]) -> set[str]:
+    """Return the files that have the same assignments on each node. A member of 0.5.0 tells none."""
+    each_node = [set(each.items()) for each in unordered]
+    return {path for path, _ in set.intersection(*each_node)} if each_node else set()
+
+
 def is_listed(path: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(path, each) for each in patterns)
 

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from agents.checks.assignments import in_order
 from agents.checks.gateways import addresses_in
 from agents.checks.node_comparison import ABSENT, LISTED, is_listed
 from agents.checks.notes import Notes
@@ -70,6 +71,8 @@ class Settings:
     """A change of the settings changes one of these paths."""
     gateways: set[str] = field(default_factory=set)
     """The local sockets and ports at which a web server has its scripts run."""
+    unordered: dict[str, str] = field(default_factory=dict)
+    """For each file whose order means nothing, a digest of its sorted lines."""
     _read: set[str] = field(default_factory=set)
 
     def add(self, paths: Iterable[str]) -> Settings:
@@ -122,6 +125,8 @@ class Settings:
         self._read.add(path)
         if not os.path.isdir(path):
             self.gateways |= addresses_in(text := self._file(path))
+            if lines := in_order(path, text):
+                self.unordered[path] = digest_of(lines.encode(errors="surrogateescape"))
             for line in text.splitlines():
                 self._follow(path, line.strip(), depth)
         elif (real := f"{os.path.realpath(path)}/") not in self._read:  # A link may lead to a folder above it.

@@ -32,7 +32,11 @@ def rows_of(rounds: CheckSchedule, now_ms: int) -> list[Row]:
             "obstacles": list(map(asdict, entry.result.obstacles)),
             **{name: getattr(entry.result, name) for name in ("shared", "files", "listens", "answered")},
             **({} if entry.result.udp is None else {"udp": entry.result.udp}),
-            **{name: value for name in (*_OF_FIREWALLS, "runs_s") if (value := getattr(entry.result, name))},
+            **{
+                name: value
+                for name in (*_OF_FIREWALLS, "runs_s", "unordered")
+                if (value := getattr(entry.result, name))
+            },
             **{name: getattr(entry.result, name) for name in _OF_WRITES if entry.result.writers},
             **{
                 name: getattr(entry.result, name)

@@ -268,10 +268,7 @@ def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
     scripts = {path for path in found if path.endswith(SCRIPTS)}  # With another one, a failover starts another release.
     able = {node: each for node, each in results.items() if each.settings_since_s is not None}
     found |= {path: (lacking, is_new) for path, lacking, is_new in _of_settings(able) if path not in told}
-    generated = node_comparison.generated_everywhere(each.generated for each in able.values())
-    for path, (lacking, is_new) in found.items():
-        if path in generated and not is_new:
-            continue
+    for path, (lacking, is_new) in _without_harmless(found, results, able).items():
         cause = f"{path} differs between the nodes" + (f": it is missing on {' and '.join(lacking)}" if lacking else "")
         code = Unmet.NODES_DIFFER if is_new or path in scripts else Unmet.FILES_DIFFER
         yield HostProblem(code, cause, "to compare", command_line(("crm", "cluster", "diff", path)), path)
@@ -280,6 +277,19 @@ def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
 def _of_settings(results: Mapping[str, Result]) -> Iterator[tuple[str, list[str], bool]]:
     marks = {node: each.settings for node, each in results.items()}
     return node_comparison.setting_differences(marks, [each.settings_since_s or 0 for each in results.values()])
+
+
+def _without_harmless(
+    found: Mapping[str, tuple[list[str], bool]], results: Mapping[str, Result], able: Mapping[str, Result]
+) -> dict[str, tuple[list[str], bool]]:
+    """Leave out the files that a package has generated, and those that differ only in an order without meaning."""
+    own = node_comparison.generated_everywhere(each.generated for each in able.values())
+    equal = node_comparison.equal_but_for_order(each.unordered for each in results.values())
+    return {
+        path: (lacking, is_new)
+        for path, (lacking, is_new) in found.items()
+        if path not in equal and (is_new or path not in own)
+    }
 
 
 def _checked(node: str, row: Mapping[str, Any]) -> Checked:

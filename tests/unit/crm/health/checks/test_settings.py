@@ -235,6 +235,36 @@ def test_a_file_that_a_package_has_generated_on_each_node_is_no_notice(generated
     assert [each.severity for each in found if each.code == "nodes-differ"] == severities
 
 
+@pytest.mark.parametrize(
+    ("name", "lines", "has_order"),
+    [
+        ("main.cf", ["a = 1", "b = $a, x", "c =", "d =\n  first\n  second", "# e = 5"], False),
+        ("rules", ["a = 1", "a = 2", "b = 3"], True),
+        ("rules", ["allow = x", "deny = all", "b = 3"], True),
+        ("sections", ["[one]", "a = 1", "b = 2"], True),
+        ("shell", ["a=1", "b=$a", "c = 1"], True),
+        ("main.conf", ["a = 1", "include_dir = conf.d", "b = 2"], True),
+        ("settings.py", ["a = 1", "b = a"], True),
+    ],
+)
+def test_the_order_of_lines_counts_unless_all_are_assignments_to_other_names(tmp_path, name, lines, has_order):
+    def result(text):
+        (path := tmp_path / name).write_text(text, "utf-8")
+        found = Settings().add([str(path)])
+        return Result(settings=found.marks(Notes(), NOW)[0], settings_since_s=NOW, unordered=found.unordered)
+
+    def differs(one, other):
+        found = read(cib := cluster(), overview(cib, n1=result(one), n2=result(other)), NOW).verdict.findings
+        return any(each.code == "nodes-differ" for each in found)
+
+    first = "\n".join(lines)
+    for seed in range(5):
+        if (mixed := random.Random(seed).sample(lines, len(lines))) != lines:
+            assert differs(first, "\ufeff" + " \r\n".join(mixed)) is has_order
+    assert differs(first, first.replace("1", "7").replace("x", "y"))
+    assert differs("d =\n  first\n  second\ne = 1", "d =\n  second\n  first\ne = 1")
+
+
 def test_the_log_and_the_scripts_of_dpkg_tell_the_generated_files(tmp_path):
     etc, info, log = (tmp_path / each for each in ("etc", "var/lib/dpkg/info", "var/log"))
     for each in (etc, info, log):
