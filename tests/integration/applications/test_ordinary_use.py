@@ -60,3 +60,7 @@ def test_ordinary_use_raises_no_needless_finding(capsys: pytest.CaptureFixture[s
             with capsys.disabled():
                 print("", *driver.report, sep="\n")  # noqa: T201
         assert not strangers.failures(hosts)
+        # These findings excuse others of their mirrors, so none of them may be needless itself.
+        with_store = {each["subject"] for each in strangers.findings(hosts, ("",), "store-in-mirror")}
+        expected = [each.service for each in of_the_page if each.stores or each.late_stores]
+        assert with_store <= {f"{each}-folders" for each in (*expected, "apache2", "kea-dhcp4-server")}
