@@ -15,7 +15,7 @@ import socket
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from messaging.links.echo import Echo
+from agents.common.net.echo import Echo
 from messaging.links.udp import IP_MTU_DISCOVER, IPV6_MTU
 
 REST_US = 30_000_000

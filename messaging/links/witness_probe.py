@@ -29,10 +29,10 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
 
+from agents.common.net.echo import Echo
 from messaging.config import HOSTS, MessagingConfig
 from messaging.links import arp, witnesses
 from messaging.links.deafness import Contact, Deafness
-from messaging.links.echo import Echo
 from messaging.links.witnesses import Outlook, Tables, Witness
 from messaging.quorum.network_state import Finding, look_ms
 

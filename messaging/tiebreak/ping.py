@@ -20,10 +20,10 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
+from agents.common.net.echo import Echo
+from agents.common.net.echo import checksum as checksum  # Its import path up to 0.4.0.
 from messaging.config import Endpoint, MessagingConfig, TieBreakerConfig
 from messaging.errors import SetupError
-from messaging.links.echo import Echo
-from messaging.links.echo import checksum as checksum  # Its import path up to 0.4.0.
 from messaging.links.udp import make_room_for_absent_hosts, resolve
 from messaging.tiebreak import Evidence, Tell
 

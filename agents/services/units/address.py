@@ -13,13 +13,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.common.net import garp, routed
+from agents.common.net import echo, garp, routed
 from agents.network.cloud import inspection as cloud
 from agents.runner.host import own_addresses, run
 from agents.services.units.facts import Address
 
 PATIENCE_MS: Final = 500
 """Time for the owner of an address to answer."""
+TUNNEL_PATIENCE_MS: Final = 1500
 _SETTERS: Final = (
     *("network/interfaces", "network/interfaces.d/*", "systemd/network/*.network", "netplan/*.yaml"),
     *(
@@ -66,9 +67,16 @@ def inspect(ip: str, *, ask_network: bool = True) -> Address:
             Unmet.BAD_SETTING, f"{ip} is reserved in the network {beside.network}", "expected the address of a host"
         )
     found = held or beside
-    owner = (garp.owner_of(own[found], ip, PATIENCE_MS) or "") if ask_network else ""
+    owner = _owner(own[found], str(wanted), is_here=bool(held)) if ask_network else ""
     setters = tuple(named_in(Path("/etc"), ip))
     return Address((), own[found], found.network.prefixlen, bool(held), owner, setters, own=own_beside(ip))
+
+
+def _owner(nic: str, ip: str, *, is_here: bool) -> str:
+    """Return words for another machine that has an address. A tunnel has no ARP, so a ping has to find it there."""
+    if not any(each["ifname"] == nic and "NOARP" in each["flags"] for each in _links()):
+        return garp.owner_of(nic, ip, PATIENCE_MS) or ""
+    return f"behind {nic}" if not is_here and echo.is_answered(ip, TUNNEL_PATIENCE_MS) else ""
 
 
 def own_beside(ip: str) -> str:

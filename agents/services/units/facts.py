@@ -126,7 +126,7 @@ class Address:
     prefix: int = 0
     here: bool = False
     owner: str = ""
-    """The hardware address of another machine that answers for it."""
+    """The hardware address of another machine that answers for it, or the tunnel behind which it is."""
     named_in: Sequence[str] = ()
     """Files of other programs that may set it."""
     obstacles: Sequence[HostProblem] = ()

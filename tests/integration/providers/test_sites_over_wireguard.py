@@ -225,3 +225,44 @@ def test_the_loss_of_the_spare_site_only_delays_writes(sites: Sites) -> None:
     sites.boot("beta")
     sites.await_health()
     assert not sites.area.resets
+
+
+def test_a_restart_of_the_tunnel_resets_nobody(sites: Sites) -> None:
+    sites.serve_on("alpha")
+    sites.area.resets.clear()
+    for node in NODES:
+        sites.type(node, "systemctl restart wg-quick@wg0")
+        sites.await_writes("alpha")
+    sites.await_health()
+    assert not sites.area.resets
+
+
+def test_an_address_in_the_tunnel_is_found_without_arp(sites: Sites) -> None:
+    for node in NODES:
+        sites.area.servers[node].write("/etc/systemd/system/idle.service", unit("/bin/sleep infinity"))
+        sites.type(node, "systemctl daemon-reload")
+    sites.type("alpha", "crm protect idle --ip 10.9.0.101", forced=True)
+    drill = sites.area.servers["alpha"].run("crm", "--force", "drill", "idle", check=False)
+    assert "beta" in drill.stdout and drill.returncode == 3, drill.stdout + drill.stderr
+    sites.type("alpha", "crm --wait resource stop idle", forced=True)
+
+
+def test_the_service_outlives_the_third_place_and_a_last_node_can_serve_alone(sites: Sites) -> None:
+    """It runs last, because the third machine stays off."""
+    sites.serve_on("alpha")
+    sites.area.resets.clear()
+    alpha = sites.area.servers["alpha"]
+    sites.area.cut("third", "alpha")
+    sites.area.cut("third", "beta")
+    wait_for(lambda: "arbiter" in alpha.run("crm", "status", check=False).stdout, "the warning about the arbiter")
+    sites.await_writes("alpha")
+    assert not sites.area.resets
+    sites.area.cut_power("beta")
+    wait_for(lambda: sites.area.resets == ["alpha"], "the reset of alpha")
+    sites.boot("alpha")
+    sites.type("alpha", "crm cluster wait_for_startup 60 || true")
+    wait_for(
+        lambda: not alpha.run("crm", "--force", "cluster", "serve-alone", check=False).returncode or sites.running(),
+        "serve-alone",
+    )
+    sites.await_writes("alpha")

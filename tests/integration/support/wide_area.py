@@ -1,6 +1,7 @@
 """Sites with one server each, and a slow network between them that loses packets. Its router is also the client.
 
 The kernel has no netem. So the router sends each packet through a tun device, behind which `DELAY` holds it back.
+Its MTU is 1400, and
 nftables drops packets at random. The servers have /32 addresses, and no way out of these namespaces.
 """
 
@@ -124,7 +125,7 @@ def wide_area(folder: Path, addresses: Mapping[str, str], delay_ms: int, loss_pe
             "echo 1 > /proc/sys/net/ipv4/ip_forward",
             "for each in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > $each; done",
             f"ip link set lo up; ip address add {GATEWAY}/32 dev lo",
-            "ip link set slow up txqueuelen 5000; ip route add default dev slow table 10",
+            "ip link set slow up txqueuelen 5000 mtu 1400; ip route add default dev slow table 10",
             f"nft add table ip wide; nft 'add chain ip wide cut {hook}'; nft 'add chain ip wide loss {hook}'",
             f"nft 'add rule ip wide loss oifname slow numgen random mod 100 < {loss_percent} drop'",
         )

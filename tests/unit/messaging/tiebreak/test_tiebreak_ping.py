@@ -11,9 +11,9 @@ from dataclasses import replace
 
 import pytest
 
+from agents.common.net.echo import checksum
 from messaging.config import PingGroupConfig, TieBreakerConfig, TieBreakerType
 from messaging.errors import SetupError
-from messaging.links.echo import checksum
 from messaging.tiebreak import Evidence
 from messaging.tiebreak.ping import PingTieBreaker, split_target
 

@@ -11,6 +11,7 @@ import pytest
 from lxml import etree
 
 from agents.common.formats import routing_attributes
+from agents.common.net.echo import checksum
 from agents.network.director import nft
 from agents.network.director.model import Real
 from agents.network.routing import bird_config, forwarding_test, route_preference
@@ -22,7 +23,6 @@ from crm.cib import xml
 from crm.health.status import routes
 from crm.health.status.model import as_notices
 from crm.workflows.wizards import plans, recipes
-from messaging.links.echo import checksum
 
 START = """node 1: n1
 node 2: n2

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import os
+import select
 import socket
 import struct
+import time
 from collections.abc import Iterator
 
 _ECHO = struct.Struct(">BBHHH")
 _SOL_RAW = 255
 _ICMP_FILTER = 1
+_REQUESTS = 3
 
 
 def checksum(data: bytes) -> int:
@@ -61,3 +64,17 @@ class Echo:
                 kind, _, _, ident, sequence = _ECHO.unpack_from(data)
                 if kind == (129 if self._v6 else 0) and (not self._raw or ident == self._id):
                     yield sequence, str(source[0])
+
+
+def is_answered(address: str, patience_ms: int) -> bool:
+    """Return whether a machine answers one of a few requests in time. Raise PermissionError."""
+    echo = Echo(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    with echo.socket:
+        for sequence in range(_REQUESTS):
+            with contextlib.suppress(OSError):  # WireGuard refuses an address that no peer has.
+                echo.request(address, sequence)
+            until_s = time.monotonic() + patience_ms / 1000 / _REQUESTS
+            while select.select([echo.socket], [], [], max(0.0, until_s - time.monotonic()))[0]:
+                if any(sender == address for _, sender in echo.replies()):
+                    return True
+    return False
