@@ -152,8 +152,8 @@ def _is_for_clients(socket: Socket) -> bool:
 
 def _untried(evidence: Evidence, reached: Sequence[Socket]) -> list[Socket]:
     """Return the sockets that serve clients in a way that nothing has tried."""
-    # Without an address, a check on its own node is all that can be had.
-    tried = evidence.answered if evidence.ips else evidence.checks
+    # Without an address, a check on its own node may be all that can be had.
+    tried = evidence.answered if evidence.ips else (*evidence.checks, *evidence.answered)
     ports = {_port_of(each) for each in tried}
     has_command = any(map(is_command, (*evidence.checks, *tried)))
     protocols = {each.protocol for each in reached if each.kind == TCP and each.port in ports}

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
 from agents.common.formats.name_attribute import NAME_ATTRIBUTE, Standing, Verdict
 from agents.common.known_agents import DNS_NAME
+from agents.network.names.settings import read_addresses
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy, Step
@@ -51,6 +53,13 @@ class Sighting:
     node: str
     verdict: Verdict
     has_command: bool
+    addresses: str
+
+    def address_of(self, node: str) -> str:
+        """Return the first address at which clients of the name reach a node; "" if it has none."""
+        with suppress(ValueError):  # The agent reports that.
+            return read_addresses(self.addresses.split()).get(node.lower(), ("",))[0]
+        return ""
 
     @property
     def sentence(self) -> str:
@@ -63,7 +72,14 @@ def sightings(state: ClusterState) -> Iterator[Sighting]:
         for node in nodes:
             # A keeper that has died no longer corrects its last words.
             verdict = Verdict.parse("" if rsc.failed else node.attributes.get(NAME_ATTRIBUTE.format(resource), ""))
-            yield Sighting(resource, given.get("name", resource), node.name, verdict, bool(given.get("command")))
+            yield Sighting(
+                resource,
+                given.get("name", resource),
+                node.name,
+                verdict,
+                bool(given.get("command")),
+                given.get("addresses", ""),
+            )
 
 
 def read(state: ClusterState) -> Iterator[Finding]:

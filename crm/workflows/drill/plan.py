@@ -77,6 +77,7 @@ def plan(target: Target, name: str, nodes: Sequence[str] = ()) -> Drill:
     if not spares:
         return Drill(subject, home, (), untried)
     examination, proof, gaps = questions.choose(target, state, subject, home)
+    examination = questions.with_names(examination, target, state, subject)
     costs = dict.fromkeys(_costs(target, state, subject, spares))
     warnings = (*proof.failures, *(f"This drill cannot prove {subject.name}. {each}" for each in proof.untested))
     return Drill(subject, home, spares, untried, examination, tuple(costs), (*gaps, NO_CRASH), warnings)

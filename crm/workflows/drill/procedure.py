@@ -237,7 +237,7 @@ class _Procedure:
         examination, began = self._drill.examination, time.monotonic()
         assert examination is not None
         other = questions.asker(self._look(node), node, self._drill.home)
-        asked, proof = examination.questions if other else (), Proof()
+        asked, proof = (*examination.questions, *examination.by_name.get(node, ())) if other else (), Proof()
 
         def silence() -> str:
             nonlocal proof
@@ -267,12 +267,13 @@ class _Procedure:
         if left or self._subject.place(self._look(node)) != node:
             raise _Ended(Outcome.FAILED, left or f"it has not stayed there. See:  crm events {self._name}")
         seen = names.of(self._look(node), self._subject)
-        self._remarks += (*proof.remarks, *names.doubts(seen))
+        self._remarks += proof.remarks
+        untested = (*proof.untested, *examination.unreached, *names.doubts(seen))
         answered = tuple(map(str, asked))
         outcome = Outcome.SERVED if proof.clients is Grade.PROVEN else Outcome.UNTESTED
         is_client = any(each.is_a_clients for each in asked)
         visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered, ttl_s=names.ttl_s(seen))
-        return replace(visit, passed=proof.passed, untested=proof.untested, is_asked=is_client or bool(proof.passed))
+        return replace(visit, passed=proof.passed, untested=untested, is_asked=is_client or bool(proof.passed))
 
     def _look(self, node: str = "") -> ClusterState:
         """Renew the lease, and return the state. End the visit if something has failed on its node."""

@@ -7,8 +7,8 @@ there. `crm.health.proof` judges whether those are enough.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
@@ -22,6 +22,7 @@ from crm.health.proof import Evidence, Proof, is_command, judge, show_check
 from crm.health.protocols import Socket, sockets_of
 from crm.policy import service_parts
 from crm.policy.replicas import folders
+from crm.workflows.drill import names
 from crm.workflows.drill.drilled_service import DrilledService, refusal
 from crm.workflows.protect import nodes, ports
 from crm.workflows.protect.service import Service, allowed
@@ -74,6 +75,10 @@ class Examination:
     configured: Evidence
     units: tuple[str, ...] = ()
     questions: tuple[Question, ...] = ()
+    by_name: Mapping[str, Sequence[Question]] = field(default_factory=dict)
+    """The questions for each node's own address in a DNS name."""
+    unreached: tuple[str, ...] = ()
+    """Sentences about the names whose address gives no answer even before the drill."""
 
     def evidence(self, target: Target, state: ClusterState, node: str) -> Evidence:
         known = replace(self.configured, node=node)
@@ -128,6 +133,21 @@ def choose(
         checks = tuple(each for each in checks if not (is_command(each) and Question(ip, each) in silent))
     made = replace(made, configured=replace(known, checks=checks, earlier=here.sockets), questions=tuple(chosen))
     return made, judge(with_answers(replace(here, checks=checks), chosen)), list(dict.fromkeys(gaps))
+
+
+def with_names(made: Examination, target: Target, state: ClusterState, subject: DrilledService) -> Examination:
+    """Add the questions for the clients of a DNS name. Each spare has to answer those that its present node answers."""
+    by_name, unreached = dict[str, list[Question]](), list[str]()
+    for seen in names.of(state, subject):
+        here, other = made.evidence(target, state, seen.node), asker(state, seen.node)
+        urls = ports.urls_at_name(seen.address_of(seen.node), here)
+        failed = nodes.ask(target, other, urls) if other else dict.fromkeys(urls, "")
+        if urls and len(failed) == len(urls):
+            unreached.append(f"No other node has an answer from {urls[0]}, to which {seen.name} leads.")
+        for node in (each.name for each in state.nodes if seen.address_of(each.name)):
+            alike = zip(urls, ports.urls_at_name(ip := seen.address_of(node), here), strict=False)
+            by_name.setdefault(node, []).extend(Question(ip, own) for url, own in alike if url not in failed)
+    return replace(made, by_name=by_name, unreached=tuple(unreached))
 
 
 def _wanted(ip: str, here: Evidence, commands: Sequence[str]) -> Iterator[Question]:

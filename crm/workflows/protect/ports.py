@@ -79,6 +79,12 @@ def urls_for(ip: str, checks: Sequence[str], sockets: Sequence[Socket]) -> list[
     return public_checks(ip, checks, [(each.host, each.port) for each in tcp])
 
 
+def urls_at_name(ip: str, evidence: Evidence) -> list[str]:
+    """Return how a client of a DNS name would ask at one of its addresses. NAT may hide where the service listens."""
+    public = [Socket(each.kind, "", each.port) for each in evidence.sockets if not each.is_local]
+    return urls_for(ip, evidence.checks, public) if ip else []
+
+
 def commands_for(ip: str, checks: Iterable[str]) -> list[str]:
     """Return the commands that name an address. They are a client's, so another node can run them, too."""
     return [each for each in checks if is_command(each) and re.search(rf"(?<![\w.]){re.escape(ip)}(?!\.?\w)", each)]

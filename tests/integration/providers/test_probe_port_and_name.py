@@ -105,6 +105,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         said = lab.crm("n1", "--force", "protect", "shop", "--probe-port", "8099", *name).stdout
         assert "The probe port 8099 answers only on n1." in said
         assert f"{NAME} leads to n1 on all its servers (ns1.example.com, ns2.example.com)" in said
+        assert "n2 gets an answer from tcp://10.77.0.1:8080." in said
         assert made.process_of_shop("n1") == before
         lab.crm("n1", "--force", "--wait", "resource", "param", "shop-dns", "set", "check_interval", "4")
         yield made
@@ -156,6 +157,7 @@ def test_a_wrong_record_is_repaired_and_a_drill_adds_the_ttl(site: Site) -> None
     site.await_finding(home, "name-confirmed")
     result = json.loads(site.lab.crm("n1", "--force", "drill", "shop", "--json", check=False).stdout)
     assert [(each["outcome"], each["ttl_s"], each["gap_s"] > 3) for each in result["visits"]] == [("served", 3, True)]
+    assert result["visits"][0]["answered"] == [f"tcp://{ADDRESSES[site.lab.other(home)]}:8080"] and result["good"]
 
 
 @pytest.mark.extended
@@ -184,6 +186,36 @@ def test_a_revoked_key_and_an_outage_of_dns_are_reported_and_stop_nothing(site: 
     site.primary.enter_context(site.zone.bind(site.enter))
     site.await_clients(other)
     site.await_finding(other, "name-confirmed")
+
+
+@pytest.mark.extended
+def test_a_node_that_lacks_the_key_is_reported_and_still_serves(site: Site) -> None:
+    lab, home = site.lab, site.lab.place("shop")
+    sh(lab, lab.other(home), "rm /var/lib/pacemaker/lrm/secrets/shop-dns/key*")
+    assert "lacks the key" in site.await_finding(home, "spare-unable")
+    other = lab.other(home)
+    lab.crm("n1", "--force", "--wait", "resource", "move", "shop", other, check=False)
+    lab.crm("n1", "--force", "--wait", "resource", "clear", "shop", check=False)
+    lab.wait(lambda: site.probed() == [other], "the service has not moved", 60)
+    assert "name-confirmed" not in site.findings(home)
+    sh(lab, home, "cibsecret sync; crm resource cleanup shop-dns")
+    site.await_clients(other)
+
+
+@pytest.mark.extended
+def test_port_and_name_follow_a_promoted_instance(site: Site) -> None:
+    lab = site.lab
+    lab.configure("primitive db ocf:vigil:Stateful op monitor interval=5s\nclone dbs db meta promotable=true\n")
+    lab.wait_idle("n1")
+    lab.crm("n1", "--force", "protect", "shop", "--dns-name", "none")
+    name = ("--dns-name", NAME, *RECORDS, "--dns-server", PRIMARY, "--dns-ttl", "3", "--dns-key", str(site.zone.key))
+    lab.crm("n2", "--force", "protect", "dbs", "--probe-port", "8098", *name)
+    other = lab.other(lab.place("dbs-dns"))
+    lab.crm("n1", "--force", "--wait", "resource", "switchover", "dbs")
+    lab.wait(lambda: dig(site.enter, RESOLVER) == [ADDRESSES[other]], "the name has not moved", 60)
+    assert [node for node, ip in ADDRESSES.items() if site.get(f"http://{ip}:8098/")] == [other]
+    lab.crm("n1", "--force", "protect", "dbs", "--probe-port", "none", "--dns-name", "none")
+    lab.crm("n1", "--force", "protect", "shop", *name)
 
 
 @pytest.mark.extended

@@ -23,12 +23,13 @@ from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_in, state_of
 from crm.cib import claims
 from crm.cib.settings import Reader
+from crm.health.proof import Evidence, Grade
 from crm.health.status import names
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import nodes
+from crm.workflows.protect import nodes, ports
 from crm.workflows.protect.access import resources
 from crm.workflows.protect.access.request import NONE, AccessRequest
-from crm.workflows.protect.service import allowed
+from crm.workflows.protect.service import Service, allowed
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.actions import keep_secret
 
@@ -254,24 +255,24 @@ def _report(run: Run, name: str, wish: AccessRequest) -> Report:
         if not (running := [each.node for each in places(find(state, resource))]):
             is_meant = reader.meta(resource_in(state.cib, name), "target-role").text.lower() == "stopped"
             text = f"{resource} does not run, so it was not tested. See:  crm why {resource}"
-            found = Report((), remaining=(text,)) if is_meant else Report((), (text,))
+            found = Report((), remaining=(text,)) if is_meant else _failed(text)
         elif claims.uses(reader, element, PROBE_PORT):
             answering = _answering(run.target, online, given["port"], given.get("address", ""))
             found = _of_port(given["port"], running[0], answering)
         else:
-            found = _of_name(run, resource, CONFIRM_S if wish.changes_name else 0)
+            found = _of_name(run, name, resource, CONFIRM_S if wish.changes_name else 0)
         report = report.followed_by(found)
     return report
 
 
 def _of_port(port: str, home: str, answering: Sequence[str]) -> Report:
     if list(answering) != [home]:
-        return Report((), (f"The probe port {port} answers on {', '.join(answering) or 'no node'}; expected {home}.",))
+        return _failed(f"The probe port {port} answers on {', '.join(answering) or 'no node'}; expected {home}.")
     untested = f"Not tested: that the load balancer reaches TCP port {port}. Open it in the firewall of each node."
     return Report((f"The probe port {port} answers only on {home}.",), remaining=(untested,))
 
 
-def _of_name(run: Run, resource: str, limit_s: float) -> Report:
+def _of_name(run: Run, name: str, resource: str, limit_s: float) -> Report:
     def sighting() -> names.Sighting | None:
         return next((each for each in names.sightings(state_of(run.target)) if each.resource == resource), None)
 
@@ -282,10 +283,40 @@ def _of_name(run: Run, resource: str, limit_s: float) -> Report:
 
     catching_up.wait(lacking, limit_s, run.tell)
     if (seen := sighting()) is None:
-        return Report((), (f"{resource} does not run. See:  crm why {resource}",))
+        return _failed(f"{resource} does not run. See:  crm why {resource}")
     if seen.verdict.standing is Standing.CONFIRMED:
         untried = f"The command has run only on {seen.node}. A drill runs it on the other nodes."
-        return Report((seen.sentence,), remaining=(untried,) if seen.has_command else ())
+        confirmed = Report((seen.sentence,), remaining=(untried,) if seen.has_command else ())
+        return confirmed.followed_by(_as_client(run.target, name, seen))
     if seen.verdict.standing is Standing.PARTLY:
-        return Report((), remaining=(seen.sentence,))
-    return Report((), (f"{seen.sentence} The cluster keeps trying; see:  crm status",))
+        return _untested(seen.sentence).followed_by(_as_client(run.target, name, seen))
+    return _failed(f"{seen.sentence} The cluster keeps trying; see:  crm status")
+
+
+def _as_client(target: Target, name: str, seen: names.Sighting) -> Report:
+    """Let another node ask where the name leads. Silence proves no fault, because a firewall may admit only clients."""
+    state = state_of(target)
+    service = Service.of(reader := Reader(state.cib), resource_in(state.cib, name))
+    known = Evidence(name, seen.node, sockets=tuple(ports.configured(reader, [service])), checks=tuple(service.checks))
+    units = nodes.inspect(target, seen.node, service.units).units.values() if service.units else ()
+    urls = ports.urls_at_name(seen.address_of(seen.node), ports.with_sockets(known, units))
+    other = next(
+        (each.name for each in state.nodes if each.online and not each.is_remote and each.name != seen.node), ""
+    )
+    if not urls or not other:
+        return _untested(f"No other node has asked {name} by TCP at the address of {seen.name}.")
+    failed = nodes.ask(target, other, urls)
+    if answered := [each for each in urls if each not in failed]:
+        return Report((f"{other} gets an answer from {', '.join(answered)}.",))
+    hint = f"Check the firewall of {seen.node}, and where the service listens."
+    return _untested(
+        f"{other} gets no good answer from {urls[0]}, to which {seen.name} leads: {failed[urls[0]]}. {hint}"
+    )
+
+
+def _failed(text: str) -> Report:
+    return Report((), (text,), proof=Grade.FAILED)
+
+
+def _untested(text: str) -> Report:
+    return Report((), proof=Grade.UNTESTED, unproven=(text,))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from test_protect_plans import IP, Nodes
 
 from crm.admin.editing.configuration import Configuration
 from crm.console.forms import access as form
+from crm.console.forms import protecting
 from crm.policy import service_parts
 from crm.workflows.driver.plan import Work
 from crm.workflows.protect import adopt, release
@@ -124,3 +126,13 @@ def test_the_form_gives_the_same_wish_and_no_key_in_its_command() -> None:
         "FILE",
     ]
     assert not form.wish({}).words
+
+
+def test_the_consoles_form_protects_with_both() -> None:
+    site = Site()
+    site.edit = Configuration(site.edit.root)
+    fields = {"dns-name": NAME["name"], "dns-address": " ".join(NAME["addresses"]), "dns-key": NAME["key"]}
+    page = protecting.protect(SimpleNamespace(target=site, cib=site.edit.base))
+    work = page.write(site.edit, {"units": "shop", "probe-port": "8099", **fields})
+    assert "shop.service shop-probe shop-dns" in site.edit.text() and SECRET not in work.line
+    assert work.actions[0].text == "Give each node the key of shop-dns."
