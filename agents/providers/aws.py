@@ -37,6 +37,8 @@ from agents.providers.model import (
 RESERVED_FIRST: Final = 4
 """AWS keeps the first four addresses of each subnet, and the last one."""
 MAX_PAGES: Final = 100
+SHOWN_WITHIN_S: Final = 10.0
+"""An accepted change of an address that is not shown after this time is ordered again."""
 _POWER: Final = {
     "running": Power.ON,
     "stopped": Power.OFF,
@@ -148,6 +150,16 @@ class Api:
                         NetworkInterfaceId=other["NetworkInterfaceId"],
                         PrivateIpAddresses=[address.ip],
                     )
+        # EC2 shows a change only after a while. Without this wait, the caller would order it again and again.
+        until = patience.now() + min(SHOWN_WITHIN_S, patience.left_s() / 3)  # The rest is for a second order.
+        while not self._has(own[0]["NetworkInterfaceId"], address, server_id) and patience.now() < until:
+            patience.pause(ProviderError(Trouble.UNFINISHED, f"{address.ip} has not reached the server {server_id}"))
+
+    def _has(self, interface_id: str, address: Movable, server_id: str) -> bool:
+        if not address.public:
+            return bool(_holders(address.ip, self._interfaces(server_id)))
+        found = self._call("describe_addresses", Filters=_filter("public-ip", address.ip))["Addresses"]
+        return any(each.get("NetworkInterfaceId") == interface_id for each in found)
 
     def _neighbours(self, subnet_id: str) -> list[Json]:
         found = self._list("describe_network_interfaces", "NetworkInterfaces", Filters=_filter("subnet-id", subnet_id))

@@ -138,6 +138,9 @@ class Patience:
         self._begin = now()
         self._end = self._begin + limit_s
 
+    def left_s(self) -> float:
+        return self._end - self.now()
+
     def is_over(self) -> bool:
         return self.now() >= self._end
 

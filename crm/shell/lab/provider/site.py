@@ -186,6 +186,8 @@ class Site:
             if address is None and ip not in project.routes():
                 known = ", ".join(dict.fromkeys((*(each.ip for each in project.addresses), *project.routes())))
                 raise LabError(f"{ip} is no movable address of the provider; expected one of {known}")
+            for other in project.addresses if address and self.lab.provider is ProviderName.AWS else ():
+                other.holder = None if other.holder is machine else other.holder  # An instance has one Elastic IP.
             aliases = () if address else tuple(dict.fromkeys((*machine.aliases, ip)))
             action = project.order(Kind.ASSIGN if address else Kind.ALIASES, machine, "", None, address, aliases)
             project.complete(action)

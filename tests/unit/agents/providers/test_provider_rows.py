@@ -59,6 +59,12 @@ def test_an_address_moves_and_is_read_back(mock: Mock, cloud: Cloud, clock: Cloc
     assert address.translated == (ip == PUBLIC_IP and mock.provider == "aws")
 
 
+@both_addresses
+def test_a_slow_change_of_an_address_is_ordered_once(mock: Mock, cloud: Cloud, clock: Clock, ip: str) -> None:
+    assign(cloud, ip, mock.id("n1"), clock.patience())
+    assert sum(count for name, count in mock.project.requests.items() if mock.dialect.is_change(name)) == 1
+
+
 def test_a_label_is_set_and_deleted_and_the_others_stay(mock: Mock, cloud: Cloud) -> None:
     machine = mock.project.machine("n1")
     machine.labels["team"] = "shop"
