@@ -40,13 +40,15 @@ def test_the_control_port_of_a_dhcp_server_proves_nothing(site):
     site.sh("n1", "systemctl start kea-dhcp4-server")
     site.serve("n1", "control", 8000)
     site.wait(lambda: site.sh("n1", "ss -Hlun sport = 67"), "Kea does not listen")
-    protect = f"protect kea-dhcp4-server control --ip {site.ip(102)} --as-proposed"
+    protect = f"protect kea-dhcp4-server control --ip {site.ip(102)}"
     first = answer(site, protect, 1)
     assert first["proof"] == "failed" and f"does not serve DHCP at {site.ip(102)}" in first["failures"][0]
 
     site.sh("n1", first["failures"][-1].partition(":  ")[2].replace("crm ", "crm --force ", 1))
     site.wait(lambda: site.sh("n1", f"ss -Hlun src {site.ip(102)}:67"), "Kea does not listen at the address")
-    second = answer(site, protect, 0)
+    declined = answer(site, protect, 0)
+    assert declined["proof"] == "failed" and "leave the data in /var/lib/kea behind" in declined["unproven"][-1]
+    second = answer(site, f"{protect} --as-proposed", 0)
     assert (second["good"], second["proof"]) == (True, "untested") and "DHCP client" in second["unproven"][0]
     said = site.sh("n1", "crm --force drill kea-dhcp4-server --stay 0", 3)
     assert "has served" not in said and "Nothing has tried DHCP on UDP port 67" in said
