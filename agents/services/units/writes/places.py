@@ -40,8 +40,10 @@ def widest_first(file: str, settings: Iterable[str], is_own: Callable[[str], boo
     elif _IN_A_HOME.fullmatch(file):  # Hidden files there are those of the account.
         yield parent_of(file)
     elif (place := place_of(file)) != file:
-        yield from () if _OF_ONE.match(file) else reversed(list(_above(place, is_own)))
-        yield from dict.fromkeys((place, parent_of(file)))
+        above = list(_above(parent_of(file), is_own))[::-1]
+        if _OF_ONE.match(file):  # A package's folder may be root's, and have the user's folders in it.
+            above = [place, *(each for each in above if is_within(each, place))]
+        yield from dict.fromkeys((*above, parent_of(file)))
 
 
 def _above(folder: str, is_own: Callable[[str], bool]) -> Iterator[str]:

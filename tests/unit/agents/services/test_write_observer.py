@@ -100,6 +100,11 @@ def test_a_written_file_stands_for_the_folder_of_its_kind(file, widest):
     assert next(places.widest_first(file, ["/etc/shop"], lambda folder: folder.startswith("/home")), None) == widest
 
 
+def test_below_the_folder_of_a_package_the_next_choice_is_no_generated_folder():
+    found = places.widest_first("/var/lib/wiki/images/8/82/a.png", [], lambda _: False)
+    assert list(found)[:2] == ["/var/lib/wiki", "/var/lib/wiki/images"]
+
+
 def test_a_large_tree_does_not_crowd_another_place_out_of_the_ledger():
     written = ledger.Written()
     written.add("/etc/shop/users", 0)
