@@ -29,8 +29,8 @@ printf '#!/bin/sh\necho script{0} >> /run/lock/daily\n' > etc/cron.daily/till; c
 dpkg-deb --build . ../till.deb; dpkg -i ../till.deb < /dev/null; systemctl daemon-reload; sync -f /etc
 """
 _NODE = r"""
-useradd --system till; install -d -o till /srv/sums
-echo '* * * * * echo user >> /run/lock/jobs; date > /srv/sums/last' | crontab -u till -
+useradd --system till; install -d -o till /opt/sums
+echo '* * * * * echo user >> /run/lock/jobs; date > /opt/sums/last' | crontab -u till -
 sed -i 's/^[0-9]* [0-9]*\t\* \* \*\(.*cron.daily\)/* * * * *\1/' /etc/crontab; chmod -x /etc/cron.daily/*
 echo '* * * * * root sleep 3; echo node >> /run/lock/node' >> /etc/crontab
 systemctl add-wants lab.target cron.service; systemctl start cron
@@ -66,11 +66,10 @@ def remedies(hosts: Hosts) -> dict[str, str]:
 def test_jobs_follow_their_service_through_an_upgrade_and_a_power_cut_and_return_to_cron(hosts: Hosts) -> None:
     said = hosts.sh("n1", "crm --force protect till --as-proposed 2>&1")
     assert "Cron jobs: /etc/cron.d/till, /etc/cron.daily/till, /var/spool/cron/crontabs/till." in said
-    again = hosts.sh("n2", "crm protect till --as-proposed")
+    again = hosts.sh("n2", "crm protect till --cron /etc/cron.d/till")
     assert "unchanged" in again and "differs" not in again
     assert next_minute(hosts) == {"n1": ["node", "script1", "table1", "user"], "n2": ["node"]}
-    if "--folder /srv/sums" not in said:  # The user's job may have run before the command.
-        wait_for(lambda: "/srv/sums" in remedies(hosts), "the finding for what a job has written", 120)
+    wait_for(lambda: "/opt/sums" in remedies(hosts), "the finding for what a job has written", 120)
 
     # An editor replaces the system's crontab.
     hosts.everywhere(_PACKAGE.format(2) + "sed -i '$a # edited' /etc/crontab")

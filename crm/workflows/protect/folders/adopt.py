@@ -36,7 +36,7 @@ from crm.policy.replicas import copies
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect import final_check, problems
+from crm.workflows.protect import cron_jobs, final_check, problems
 from crm.workflows.protect.folders import inventory, resources
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import Mirror
@@ -236,7 +236,7 @@ def plan(target: Target, configuration: Configuration, service: Service, wish: F
         raise refusal(name, [f"{name} runs on several nodes; expected a resource or a group that runs on one"])
     hosts = allowed(state.cib, name, (node.name for node in state.nodes if not node.is_remote))
     home = next((place.node for place in places(find(state, name))), "")
-    made = arrange(target, state, Subject(name, list(service.units), hosts, home, [name]), wish)
+    made = arrange(target, state, Subject(name, cron_jobs.applications(service.units), hosts, home, [name]), wish)
     line = command_line(("crm", "protect", name, *wish.words))
     if made is None:
         return Work(name, line, proof=lambda _: Report((f"{name} has no folders.",)))
