@@ -38,6 +38,8 @@ _USERS: Final = "crontabs"
 _ORIGINS: Final = "origins"
 """This file lists the former paths."""
 _NOTE: Final = "# Vigil: "
+_HEADER: Final = "#\n" * 3
+"""Debian's crontab(1) takes the first three comments for its own, and drops them. The note has to outlast an edit."""
 _UNIT: Final = """\
 # Written by Vigil. The cluster starts this unit on the active node, and crm unprotect removes it.
 [Unit]
@@ -133,7 +135,7 @@ class CronJobs:
             if self._has_jobs(file):
                 old = self._old(file)
                 self._collect(file)
-                note = f"{_NOTE}the jobs of this file are in {self._path_of(self.moved(file))} now.\n"
+                note = f"{_HEADER}{_NOTE}the jobs of this file are in {self._path_of(self.moved(file))} now.\n"
                 note += f"{_NOTE}those run on the active node. A job that you add here would run on each node.\n"
                 _write(old, note, like=None if file.startswith("/etc/") else old)
 

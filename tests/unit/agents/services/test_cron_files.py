@@ -54,8 +54,8 @@ def test_scripts_run_at_the_times_of_the_system(tmp_path, jobs):
 
 def test_a_job_below_the_note_is_reported_and_then_added(tmp_path, jobs):
     jobs.take([USER])
-    with (tmp_path / USER[1:]).open("a") as file:
-        file.write("@daily c\n@weekly d\n")
+    listed = (tmp_path / USER[1:]).read_text().splitlines(keepends=True)[3:]  # as by crontab -l
+    (tmp_path / USER[1:]).write_text("".join(listed) + "@daily c\n@weekly d\n")
     assert [each.command for each in jobs.obstacles()] == [f"crm protect cron-of-shop.service --cron {USER}"]
     jobs.take([USER])
     assert snapshot(tmp_path)["/etc/cron-of-shop/crontabs/shopper"] == (b"@daily c\n@weekly d\n", 0o600)
