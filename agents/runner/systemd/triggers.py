@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
 from typing import Final
 
 from agents.runner.environment import base_environment
@@ -62,9 +63,32 @@ exec "$0" --no-ask-password --quiet $turn stop -- $members"""  # noqa: E501
 
 Arguments: the target, all units that it pulls in.
 """
-_AT_BOOT: Final = frozenset(("enabled", "enabled-runtime", "alias"))
+LINK_FOLDERS: Final = (Path("/etc/systemd/system"), Path("/run/systemd/system"))
+"""`systemctl enable` makes its links there."""
 _TIMEOUT_MS: Final = 10_000
-_PROPERTIES: Final = "Id,Names,ActiveState,UnitFileState,TriggeredBy"
+_PROPERTIES: Final = "Id,Names,ActiveState,UnitFileState,TriggeredBy,WantedBy,RequiredBy"
+
+
+def aliases(unit: Mapping[str, str]) -> list[str]:
+    return [each for each in unit.get("Names", "").split() if each != unit.get("Id", each)]
+
+
+def is_enabled(unit: Mapping[str, str]) -> bool:
+    """Return whether links of `systemctl enable` start a unit.
+
+    systemd also calls a unit enabled that has only its aliases. They start nothing, unless a target wants one of them,
+    or the message bus knows it.
+    """
+    state, others = unit.get("UnitFileState", ""), aliases(unit)
+    if not (state.startswith("enabled") and others):
+        return state.startswith("enabled") or state == "alias"
+    users = f"{unit.get('WantedBy', '')} {unit.get('RequiredBy', '')}".split()
+    if any(each.endswith(".target") for each in users) or any(each.startswith("dbus-") for each in others):
+        return True
+    folders = (
+        each for top in LINK_FOLDERS for kind in ("wants", "requires", "upholds") for each in top.glob(f"*.{kind}")
+    )
+    return any((each / name).is_symlink() for each in folders for name in unit["Names"].split())
 
 
 def self_starting(paths: AgentPaths, units: Collection[str]) -> dict[str, list[str]]:
@@ -79,10 +103,10 @@ def self_starting(paths: AgentPaths, units: Collection[str]) -> dict[str, list[s
     found = {}
     for name, unit in shown.items():
         stopped = unit.get("ActiveState") not in ("active", "activating", "reloading")
-        sources = [unit.get("Id", name)] if unit.get("UnitFileState") in _AT_BOOT else []
+        sources = [unit.get("Id", name)] if is_enabled(unit) else []
         for each in unit.get("TriggeredBy", "").split():
             trigger = triggers.get(each, {})
-            if trigger.get("UnitFileState") in _AT_BOOT or (stopped and trigger.get("ActiveState") == "active"):
+            if is_enabled(trigger) or (stopped and trigger.get("ActiveState") == "active"):
                 sources.append(each)
         if sources:
             found[name] = sources

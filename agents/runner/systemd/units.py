@@ -45,7 +45,8 @@ timers, sockets, paths and automounts that trigger the unit (`agents.runner.syst
 job that cancels the stop (systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is
 stopped once more, with a drop-in (`_KEPT_OFF`) that lets no start succeed until the cluster starts the unit. The same
 drop-in permits the stop of units with `RefuseManualStop=yes`. No start job can cancel this second stop, because it is
-irreversible (systemctl(1), `--job-mode=`).
+irreversible (systemctl(1), `--job-mode=`). The cluster's start of a socket or path removes that drop-in from the unit
+that it triggers. Otherwise the first client would use up its attempts (systemd.socket(5), TriggerLimitBurst=).
 """
 
 from __future__ import annotations
@@ -125,6 +126,7 @@ VERBS: Final[Mapping[str, str]] = {
     "restart": "restart",
     "monitor": "show",
     "status": "show",
+    "before-start": "show",
     "after-start": "show",
     "after-stop": "show",
     "after-crash": "show",
@@ -236,6 +238,8 @@ class SystemdConvention:
             waiting.cancel()
         was_dead = unit in self._dead
         self._dead.discard(unit)
+        if operation.action == "start" and unit.endswith((".socket", ".path")) and self.is_real():
+            return replace(operation, action="before-start")
         return replace(operation, action="after-crash") if was_dead and operation.action == "stop" else operation
 
     async def _unguard_later(self, unit: str) -> None:
@@ -357,6 +361,9 @@ class SystemdConvention:
         watch, others = self._watch(unit), operation.parameters.get(_SHOWN_TOO, "").split()
         blocks = map(parse_properties, ended.stdout.decode("utf-8", "replace").split("\n\n"))
         shown = {name: next(blocks, {}) for name in (unit, *others)}
+        if operation.action == "before-start":
+            _permit_starts(shown[unit].get("Triggers", ""))
+            return replace(operation, action="start")
         if _will_start(unit, shown[unit]):
             shown[unit]["ActiveState"] = "activating"
         if missing := watch.unknown(shown):
@@ -449,6 +456,13 @@ def _will_start(unit: str, properties: Mapping[str, str]) -> bool:
     if state_of(properties) is not OcfCode.NOT_RUNNING or not properties.get("Job"):
         return False
     return _drop_in(unit) != _KEPT_OFF
+
+
+def _permit_starts(units: str) -> None:
+    for unit in units.split():
+        if _drop_in(unit) == _KEPT_OFF:
+            with suppress(OSError):
+                (BOOTED / f"{unit}.d" / DROP_IN).unlink()
 
 
 def _drop_in(unit: str) -> str:

@@ -18,6 +18,7 @@ from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line, unescape_path
 from agents.common.net import routed
 from agents.runner.host import has_systemd
+from agents.runner.systemd.triggers import aliases
 from agents.services.units import address as addresses
 from agents.services.units import cron_jobs, inspection, sockets
 from agents.services.units.facts import Place, Unit, is_cron_unit
@@ -45,7 +46,8 @@ def unit(check: Check) -> Result:
     parts = {"the list of its parts": " ".join(sorted(found.parts)) or "none"} if found.wrapper else {}
     optional = {path: "it" if digest else "none" for path, digest in found.files.items() if path in found.optional}
     more = _with_cron_files(_of_application(check, found, family), found.name) if family else Result()
-    own = (*_arrangements(check, found), *_of_parts(check, found), *_taken_ports(check, found))
+    arrangements = _arrangements(check, found, has_aliases=bool(family and aliases(family[0])))
+    own = (*arrangements, *_of_parts(check, found), *_taken_ports(check, found))
     udp = inspection.udp_of(family)[:MAX_UDP] if found.running else None
     # A restart by hand may open other addresses.
     watched += [f"/proc/{each.get('MainPID')}" for each in family[:1] if udp]
@@ -175,10 +177,12 @@ def _contents(notes: Notes, places: Sequence[Place], round_s: int) -> dict[str, 
     return {each.path: f"{each.digest or ABSENT} {recent[each.path][0]}" for each in places if not each.firm}
 
 
-def _arrangements(check: Check, found: Unit) -> Iterator[HostProblem]:
+def _arrangements(check: Check, found: Unit, *, has_aliases: bool) -> Iterator[HostProblem]:
     if found.enabled and not check.given["cloned"]:
         cause = f"systemd starts {found.name} at boot, so it can run on two nodes"
-        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", command_line(("systemctl", "disable", found.name)))
+        # `systemctl disable` would delete the aliases, too.
+        disabling = ("crm", "protect") if has_aliases else ("systemctl", "disable")
+        yield HostProblem(Unmet.STARTS_ITSELF, cause, "disable it", command_line((*disabling, found.name)))
     for name in () if check.given["cloned"] else found.restarting:
         cause = f"its container {name} has a restart policy, so it can start at boot and run on two nodes"
         yield HostProblem(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -12,7 +13,7 @@ from agents.network.cloud import inspection as cloud
 from agents.runner import core, unit_properties
 from agents.runner.host import StepError, has_systemd, run
 from agents.runner.paths import AgentPaths
-from agents.runner.systemd.triggers import WANTS
+from agents.runner.systemd.triggers import WANTS, aliases
 from agents.runner.systemd.units import BOOTED, DROP_INS, SystemdConvention
 from agents.services.units import containers, cron_jobs, inspection
 from agents.services.units.facts import ENDLESS_S, Order, is_cron_unit
@@ -38,7 +39,11 @@ def take(order: Order) -> None:
     for name in reversed(order.units):
         unit = unit_properties.show(name)
         if inspection.is_enabled(unit):
-            _disable(name, runtime=unit["UnitFileState"].endswith("runtime"))
+            is_runtime = unit["UnitFileState"].endswith("runtime")
+            # Other units may know it only by an alias, as syslog.socket knows rsyslog.
+            _disable(name, runtime=is_runtime, kept=aliases(unit))
+            if aliases(unit) and inspection.is_enabled(unit_properties.show(name)):
+                _disable(name, runtime=is_runtime)
         if inspection.is_running(unit) and name in order.stop:
             _operate(AgentId("systemd", "", name), "stop", name)
         elif inspection.is_running(unit) and SystemdConvention(AgentPaths.from_environment(), {}).adopt(name):
@@ -67,21 +72,24 @@ def give(order: Order) -> None:
         run("systemctl", "daemon-reload")
     for name in (each for each in order.units if each not in order.stop):
         unit = unit_properties.show(name)
-        if unit.get("UnitFileState") in ("disabled", "linked", "indirect") or "/init.d/" in unit.get("SourcePath", ""):
+        is_off = unit.get("UnitFileState") in ("disabled", "linked", "indirect", "enabled")
+        if (is_off and not inspection.is_enabled(unit)) or "/init.d/" in unit.get("SourcePath", ""):
             run("systemctl", "enable", "--", name)
     run("sync", "--file-system", _UNIT_FILES)
 
 
-def _disable(name: str, *, runtime: bool) -> None:
+def _disable(name: str, *, runtime: bool, kept: Sequence[str] = ()) -> None:
     # `systemctl disable` also deletes the link to a unit file in another folder (systemctl(1)). The unit would be gone.
     # The link of an instance would count as enabled, so it returns as one of its template.
     file = _UNIT_FILES / re.sub(r"@.*\.", "@.", name)
     target = next((each.readlink() for each in (file, _UNIT_FILES / name) if each.is_symlink()), None)
+    links = {each: each.readlink() for each in map(_UNIT_FILES.joinpath, kept) if each.is_symlink()}
     try:
         run("systemctl", "disable", "--no-reload", *(["--runtime"] if runtime else []), "--", name)
     finally:
-        if target and not file.exists():
-            file.symlink_to(target)
+        for link, former in {**links, file: target}.items():
+            if former and not link.exists():
+                link.symlink_to(former)
     run("systemctl", "daemon-reload")
 
 

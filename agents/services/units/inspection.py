@@ -23,6 +23,7 @@ from agents.common.foreign_text import command_line
 from agents.common.process import programs
 from agents.runner.host import StepError, has_systemd, run
 from agents.runner.systemd import parts as unit_parts
+from agents.runner.systemd import triggers as enabling
 from agents.runner.systemd.parts import commands, is_interpreter
 from agents.runner.systemd.shutdown_order import outlives_daemon
 from agents.runner.systemd.triggers import WANTS
@@ -50,7 +51,7 @@ def is_running(unit: Properties) -> bool:
 def is_enabled(unit: Properties) -> bool:
     if unit.get("SourcePath", "").startswith("/etc/init.d/"):
         return "multi-user.target" in unit.get("WantedBy", "").split()
-    return unit.get("UnitFileState", "").startswith("enabled")
+    return enabling.is_enabled(unit)
 
 
 def inspect(name: str) -> Unit:

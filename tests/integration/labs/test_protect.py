@@ -259,3 +259,33 @@ def test_state_and_settings_that_would_not_follow_are_findings_until_their_repai
     site.sh("n2", "rm /etc/broken")
     site.wait(lambda: not warnings(), "the repair is not noticed")
     site.sh("n1", "crm unprotect till && crm configure property spare-check-interval=5min")
+
+
+@pytest.mark.extended
+def test_a_unit_that_its_busy_socket_knows_by_an_alias_moves_and_returns(site: Site) -> None:
+    """rsyslog is such a unit."""
+    site.install("sink.socket", "[Socket]\nListenDatagram=/run/sink\n")
+    program = "/bin/cat\nStandardInput=socket\nStandardOutput=null"
+    site.install(
+        "collect.service",
+        f"[Unit]\nRequires=sink.socket\n[Service]\nExecStart={program}\n{AT_BOOT}Alias=sink.service\n",
+    )
+    site.install(
+        "chatter.service",
+        "[Service]\nExecStart=/bin/sh -c 'while sleep 0.02; do logger -u /run/sink a; done'\nStandardError=null\n",
+    )
+    for node in site.lab.nodes:
+        site.sh(node, "systemctl enable collect && systemctl start chatter")
+    site.sh("n1", "systemctl start collect")
+    site.sh("n1", "crm --force protect collect")
+    assert "at boot" not in site.sh("n1", "crm cluster health; crm configure verify", None)
+
+    for node, other in (("n2", "n1"), ("n1", "n2")):
+        site.sh("n1", f"crm --force --wait resource move collect {node}")
+        assert site.shows(node, "sink.service", "ActiveState") == ["active"]
+        assert site.shows(other, "sink.service", "ActiveState") == ["inactive"]
+    assert "fail-count" not in site.sh("n1", "cibadmin -Q | grep -e sink -e collect")
+
+    site.sh("n1", "crm resource clear collect && crm unprotect collect")
+    wanted = [site.sh(node, "systemctl stop chatter; systemctl show -P WantedBy collect") for node in ("n1", "n2")]
+    assert wanted == ["multi-user.target", ""]
