@@ -19,6 +19,8 @@ _OF_THE_NODE: Final = re.compile(
     r"|.*/(\.docker|\.local/share/containers))(?=/)"
 )
 """The node's own tools write there, also when a unit calls them."""
+_OWN_LOG: Final = re.compile(r"/var/log(/[^/]+){1,2}|.*[._-](pid|lock|lck|sock)")
+"""A log server has a further folder for each of its clients."""
 NAMED_VOLUME: Final = re.compile(r".*/(containers/storage|docker)/volumes/(?![0-9a-f]{64}/)[^/]+/_data(?=/)")
 """It has the same path on each node."""
 
@@ -28,3 +30,8 @@ def top_of(file: str) -> str:
     if found := VOLATILE.match(file) or (not NAMED_VOLUME.match(file) and _OF_THE_NODE.match(file)):
         return found[0]
     return scratch_files.top_of(file)
+
+
+def is_usual(place: str) -> bool:
+    """Return whether a dispensable place is where the system keeps such things, and not merely named like one."""
+    return bool(VOLATILE.match(place) or _OF_THE_NODE.match(f"{place}/") or _OWN_LOG.fullmatch(place))

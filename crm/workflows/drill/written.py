@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Final
 
+from agents.services.units import dispensable
 from crm.admin.verbs.resources import find_node, state_of
 from crm.health.status import left_behind
 from crm.health.status.left_behind import Left
@@ -13,6 +14,8 @@ from crm.policy.reasons.words import listed
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
     from crm.workflows.drill.drilled_service import DrilledService
+
+MOST_NAMED: Final = 5
 
 
 def judge(
@@ -31,7 +34,18 @@ def judge(
     doubt = (
         f"Vigil has not observed all that {subject.name} writes on {listed(unobserved)}. Data may have stayed there."
     )
-    return failures, (doubt,) if unobserved else ()
+    return failures, (*((doubt,) if unobserved else ()), *_judged_by_name(writes))
+
+
+def _judged_by_name(writes: left_behind.Writes) -> Iterator[str]:
+    """Name the places that only their names excuse. For a log server, the logs are the data."""
+    places = {path for each in writes.results.values() for path in each.dispensable}
+    if unusual := sorted(each for each in places if not dispensable.is_usual(each)):
+        shown = [*unusual[:MOST_NAMED], *(["others"] if unusual[MOST_NAMED:] else [])]
+        yield (
+            f"Vigil takes {listed(shown)} for logs, locks or caches, which stay on each node. "
+            "If they are data, let them follow with --folder or --data."
+        )
 
 
 def _sentence(place: Left, spares: Sequence[str]) -> str:

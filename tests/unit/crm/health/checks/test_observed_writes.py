@@ -186,3 +186,11 @@ def test_a_drill_fails_if_data_stay_behind_or_a_node_cannot_observe(monkeypatch)
 def test_a_drill_with_an_older_member_passes_and_names_what_it_has_not_proven(monkeypatch):
     found = drilled(monkeypatch, n1=CLEAN, n2=Result(settings_since_s=NOW))
     assert not found.failures and "has not observed all that shop writes on n2" in found.unproven
+
+
+def test_a_drill_names_the_places_that_only_their_names_excuse(monkeypatch):
+    usual = ("/tmp", "/var/log/shop/error.log", "/var/lib/docker", "/srv/shop/shop.pid")
+    assert not drilled(monkeypatch, n1=replace(CLEAN, dispensable=usual), n2=CLEAN).unproven
+    collected = replace(CLEAN, dispensable=(*usual, "/srv/hosts/a.log", "/var/log/hosts/b/mail.log"))
+    found = drilled(monkeypatch, n1=CLEAN, n2=collected)
+    assert not found.failures and "takes /srv/hosts/a.log and /var/log/hosts/b/mail.log for logs" in found.unproven

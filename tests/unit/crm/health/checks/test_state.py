@@ -54,7 +54,10 @@ def made(path, text="data"):
     ("name", "mode", "counts"),
     [
         *((name, "a", True) for name in ("a/rows.db", "a/orders.jsonl", "a/000003.log")),
-        *((name, "a", False) for name in ("a/x.log", "a/x.log.1", "a/logs/x", "a/x.pid", "a/cache/x", "nas/rows.db")),
+        *(
+            (name, "a", False)
+            for name in ("a/x.log", "a/x.log.1", "a/logs/errors", "a/x.pid", "a/cache/x", "nas/rows.db")
+        ),
         ("a/rows.db", "r", False),
     ],
 )
