@@ -5,6 +5,7 @@ proven if each way in which it serves clients was tried:
 
 - A TCP protocol needs an answer at the service's address, from another node.
 - UDP has no handshake, so only a check that is a command tries it. A TCP port beside it says nothing about it.
+- A command that does not name the service's address is no client of that address.
 - That a machine has the address proves nothing. Nor does an answer to Vigil's own DNS query, which names no zone.
 
 A service without an address and a port has no clients to ask, so its monitors are enough. This module has no I/O.
@@ -12,17 +13,22 @@ A service without an address and a port has no clients to ask, so its monitors a
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import ip_address
+from typing import Final
 
 from agents.common.foreign_text import command_line
 from agents.common.net.health_check import port_of, url_of
-from agents.common.secrecy import covered, values_in
+from agents.common.secrecy import STASHED, covered, values_in
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT
 from crm.health.protocols import DISCOVERY_PORTS, DNS, TCP, UDP, Protocol, Socket, advise_check, name_ports
 from crm.policy.reasons.words import listed
+
+_QUIC_PORTS: Final = frozenset((443, 8443))
+"""A client of HTTP/3 falls back to the TCP port of the same number."""
 
 
 class Grade(StrEnum):
@@ -133,6 +139,11 @@ def is_command(check: str) -> bool:
     return _port_of(check) is None
 
 
+def commands_for(ip: str, checks: Iterable[str]) -> list[str]:
+    """Return the commands that name an address. They are a client's, so another node can run them, too."""
+    return [each for each in checks if is_command(each) and re.search(rf"(?<![\w.]){re.escape(ip)}(?!\.?\w)", each)]
+
+
 def show_check(check: str) -> str:
     text = covered(check, values_in({"check": check}))
     return f"the check `{text}`" if is_command(check) else text
@@ -150,17 +161,25 @@ def _is_for_clients(socket: Socket) -> bool:
     return socket.kind == TCP or socket.port not in DISCOVERY_PORTS
 
 
+def _has_client(evidence: Evidence) -> bool:
+    """Return whether a command that passes acts as a client. `systemctl is-active` does not."""
+    commands = list(filter(is_command, (*evidence.checks, *evidence.answered)))
+    if not evidence.ips or STASHED in commands:  # The text of a hidden command has a password, so it logs in.
+        return bool(commands)
+    return any(commands_for(ip, commands) for ip in evidence.ips)
+
+
 def _untried(evidence: Evidence, reached: Sequence[Socket]) -> list[Socket]:
     """Return the sockets that serve clients in a way that nothing has tried."""
     # Without an address, a check on its own node may be all that can be had.
     tried = evidence.answered if evidence.ips else (*evidence.checks, *evidence.answered)
     ports = {_port_of(each) for each in tried}
-    has_command = any(map(is_command, (*evidence.checks, *tried)))
+    has_command = _has_client(evidence)
     protocols = {each.protocol for each in reached if each.kind == TCP and each.port in ports}
 
     def is_tried(socket: Socket) -> bool:
-        if socket.kind == UDP:  # An unknown port with the number of a TCP port has the same protocol, as QUIC does.
-            return has_command or not _is_for_clients(socket) or (socket.port in ports and not socket.protocol)
+        if socket.kind == UDP:
+            return has_command or not _is_for_clients(socket) or socket.port in ports & _QUIC_PORTS
         return None in ports or (socket.protocol in protocols if socket.protocol else bool(tried))
 
     return [each for each in reached if not is_tried(each)]
@@ -168,7 +187,7 @@ def _untried(evidence: Evidence, reached: Sequence[Socket]) -> list[Socket]:
 
 def _untested(evidence: Evidence, reached: Sequence[Socket], untried: Sequence[Socket]) -> Iterator[str]:
     name, ip = evidence.service, next(iter(evidence.ips), "")
-    has_command = any(map(is_command, (*evidence.checks, *evidence.answered)))
+    has_command = _has_client(evidence)
     for protocol, sockets in _by_protocol(untried).items():
         what = f"{protocol.name} on {name_ports(sockets)}" if protocol else name_ports(sockets)
         if ip and all(each.kind == TCP for each in sockets):

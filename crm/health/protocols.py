@@ -84,7 +84,7 @@ def advise_check(protect: Sequence[str], ip: str, sockets: Iterable[Socket]) -> 
     `protect`: the words that name the service for `crm protect`; none if that command cannot change it.
     """
     public = sorted((each for each in sockets if not each.is_local), key=lambda each: (each.kind != UDP, each.port))
-    ip = ip or "127.0.0.1"
+    has_address, ip = bool(ip), ip or "127.0.0.1"
     if protocol := next((each.protocol for each in public if each.protocol), None):
         what = f"a check that {protocol.question}"
         example = protocol.example.format(ip=ip, host=f"[{ip}]" if ":" in ip else ip)
@@ -92,6 +92,8 @@ def advise_check(protect: Sequence[str], ip: str, sockets: Iterable[Socket]) -> 
         what, example = "a check, which is a URL or a command", "CHECK"
     else:
         what, example = "a command that ends with 0 while it works", "COMMAND"
+    if example == "COMMAND" and has_address:
+        what += f", and that names {ip}"
     if not protect:
         return f"{what}, with the agent ServiceCheck:  crm ra info ServiceCheck"
     return f"{what}:  {command_line(('crm', 'protect', *protect, '--check', example))}"

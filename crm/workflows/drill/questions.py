@@ -18,7 +18,7 @@ from agents.services.units.facts import DNS_CHECK
 from crm.admin.verbs.lifecycle import resource_in
 from crm.cib.settings import Reader
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT
-from crm.health.proof import Evidence, Proof, is_command, judge, show_check
+from crm.health.proof import Evidence, Proof, commands_for, is_command, judge, show_check
 from crm.health.protocols import Socket, sockets_of
 from crm.policy import service_parts
 from crm.policy.replicas import folders
@@ -155,7 +155,7 @@ def _wanted(ip: str, here: Evidence, commands: Sequence[str]) -> Iterator[Questi
     named = {url.port for url in (url_of(each) for each in here.checks if not is_command(each)) if url}
     lasting = [each for each in here.sockets if each.port < FIRST_RANDOM_PORT or each.port in named]
     dns = [DNS_CHECK] if ports.serves_dns(ip, lasting) else []
-    for check in (*ports.urls_for(ip, here.checks, lasting), *dns, *ports.commands_for(ip, commands)):
+    for check in (*ports.urls_for(ip, here.checks, lasting), *dns, *commands_for(ip, commands)):
         yield Question(ip, check)
 
 

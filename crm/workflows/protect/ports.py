@@ -6,7 +6,6 @@ something. Vigil's own DNS query shows only who answers.
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -20,7 +19,7 @@ from agents.common.net.health_check import port_of, url_of
 from agents.services.guests import run_line
 from agents.services.units.facts import DNS_CHECK, PORT_CHECK
 from crm.cib import claims
-from crm.health.proof import Evidence, Grade, is_at, is_command, judge, show_check
+from crm.health.proof import Evidence, Grade, commands_for, is_at, judge, show_check
 from crm.health.protocols import DNS, TCP, UDP, Socket, name_ports, sockets_of
 from crm.workflows.driver.plan import Report
 from crm.workflows.protect import nodes
@@ -83,11 +82,6 @@ def urls_at_name(ip: str, evidence: Evidence) -> list[str]:
     """Return how a client of a DNS name would ask at one of its addresses. NAT may hide where the service listens."""
     public = [Socket(each.kind, "", each.port) for each in evidence.sockets if not each.is_local]
     return urls_for(ip, evidence.checks, public) if ip else []
-
-
-def commands_for(ip: str, checks: Iterable[str]) -> list[str]:
-    """Return the commands that name an address. They are a client's, so another node can run them, too."""
-    return [each for each in checks if is_command(each) and re.search(rf"(?<![\w.]){re.escape(ip)}(?!\.?\w)", each)]
 
 
 def serves_dns(ip: str, sockets: Iterable[Socket]) -> bool:

@@ -28,10 +28,15 @@ CASES = {
     "a port that changes with each start": (evidence([3128], [45000], [3128]), "proven"),
     "a worker": (evidence(ips=()), "proven"),
     "a server without an address, with a check": (evidence([21], ips=(), checks=("tcp:21",)), "proven"),
-    "a VPN in the kernel, with a command": (evidence(checks=("wg show wg0",)), "proven"),
-    "RADIUS with a command": (evidence(udp=[1812, 1813], checks=("ask",)), "proven"),
+    "a VPN in the kernel, with a command": (evidence(checks=(f"connect {IP}",)), "proven"),
+    "RADIUS with a command": (evidence(udp=[1812, 1813], checks=(f"ask {IP}",)), "proven"),
     "a command that has a secret and is hidden": (evidence(udp=[1812], checks=("lrm://",)), "proven"),
-    "another spelling of the address": (evidence(udp=[("fd00::9", 547)], ips=("FD00:0::9",), checks=("a",)), "proven"),
+    "another spelling of the address": (
+        evidence(udp=[("fd00::9", 547)], ips=("FD00:0::9",), checks=("ask FD00:0::9",)),
+        "proven",
+    ),
+    "a command that is no client": (evidence(udp=[514], checks=("systemctl is-active app",)), "untested"),
+    "syslog with its TCP port": (evidence([514], [514], [514]), "untested"),
     "only an address": (evidence(), "untested"),
     "a VPN": (evidence(udp=[1194]), "untested"),
     "a VPN on a high port": (evidence(udp=[51194]), "untested"),
@@ -83,7 +88,7 @@ def test_the_advice_keeps_the_other_checks_and_names_no_command_that_would_refus
 
 
 def test_what_was_not_tried_is_named_without_a_lower_grade():
-    proof = judge(evidence([80, 995, ("127.0.0.1", 9000), (OWN, 4369)], [1194], [80], checks=("ask",)))
+    proof = judge(evidence([80, 995, ("127.0.0.1", 9000), (OWN, 4369)], [1194], [80], checks=(f"ask {IP}",)))
     unasked, elsewhere, anywhere = proof.remarks
     assert proof.clients is Grade.PROVEN and unasked == "No node has asked TCP port 995."
     assert "TCP port 4369" in elsewhere and "UDP port 1194 on all addresses" in anywhere
