@@ -53,9 +53,9 @@ class _Open:
     def compare(self, now: Sample) -> None:
         before, self.sample = self.sample, now
         grown = now.entry.size > before.entry.size
-        if grown:
+        if now.filled > before.filled:
             was_appended = self.is_appended
-            self.records += 1 if now.entry.size - before.entry.size <= embedded_databases.RECORD_BYTES else -1
+            self.records += 1 if now.filled - before.filled <= embedded_databases.RECORD_BYTES else -1
             self.judged &= was_appended == self.is_appended
         blind = before.is_partial and not before.has_gaps and now.entry.size == before.entry.size
         self.blind_writes = self.blind_writes + 1 if blind else 0
@@ -134,7 +134,7 @@ class DatabaseWatch:
             each.judged = True
             if embedded_databases.is_store(entry, writers, rewritten=each.rewritten):
                 found.append(embedded_databases.main_file(name))
-            elif each.is_appended and embedded_databases.is_appended_store(entry, writers):
+            elif each.is_appended and embedded_databases.is_appended_store(each.sample, writers):
                 appended.append(name)
         return [*found, *embedded_databases.without_journals(appended, (*found, *self._copy.notes.stores))]
 

@@ -6,9 +6,9 @@ Its use gives it away, whatever its format:
 | file | is open for | its former bytes |
 |---|---|---|
 | store | reading and writing, or mapped for writing | change |
-| appended store | writing at its end | stay. It grows by small records, as a file of leases does |
+| appended store | writing at its end | stay. Small records are added, also in reserved room |
 | log | the same | stay. Only its name tells it, or logrotate, or that it is a program's output |
-| upload | anything | stay. It grows in large steps, or fills the room that it has reserved |
+| upload | anything | stay. It grows in large steps, also in reserved room |
 | scratch | anything | do not matter. It is blank between its uses, or named like a temporary file |
 | lock | anything | do not matter. It is empty, has a process id, or is named like a lock |
 """
@@ -19,6 +19,7 @@ import os
 import re
 import time
 import zlib
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
@@ -70,11 +71,15 @@ class Use(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """`parts`: offset, length and checksum of some bytes. `has_gaps`: a block was all zeros."""
+    """`parts`: offset, length and checksum of some bytes. `has_gaps`: a block was all zeros.
+
+    `filled`: the size without the room that is reserved at the end.
+    """
 
     entry: Entry
     parts: tuple[tuple[int, int, int], ...]
     has_gaps: bool
+    filled: int
 
     @property
     def is_partial(self) -> bool:
@@ -106,8 +111,19 @@ def sample_of(name: str) -> Sample | None:
                     block = os.pread(file.fileno(), BLOCK, start)
                     if data := block.strip(b"\0"):  # Zeros may be room that an upload has reserved.
                         parts.append((start + block.index(data[:1]), len(data), zlib.crc32(data)))
-            return Sample(entry, tuple(parts), len(parts) < len(numbers))
+                filled = _end_of_data(file.fileno(), parts[-1][0] // BLOCK, count) if parts else 0
+            return Sample(entry, tuple(parts), len(parts) < len(numbers), filled)
     return None
+
+
+def _end_of_data(descriptor: int, used: int, count: int) -> int:
+    """Bisect between a block that has data and the end of the file. Reserved room is filled from its beginning."""
+
+    def block(number: int) -> bytes:
+        return os.pread(descriptor, BLOCK, number * BLOCK).rstrip(b"\0")
+
+    last = bisect_left(range(count), True, lo=used + 1, key=lambda number: not block(number)) - 1
+    return last * BLOCK + len(block(last))
 
 
 def is_rewritten(before: Sample) -> bool:
@@ -128,11 +144,12 @@ def is_blank(entry: Entry) -> bool:
     return False
 
 
-def is_appended_store(entry: Entry, uses: Collection[Use]) -> bool:
+def is_appended_store(sample: Sample, uses: Collection[Use]) -> bool:
     """Judge a file that stays open, and grows by records."""
-    if not entry.size or _is_scratch(entry, uses) or any(each.is_output for each in uses):
+    entry = sample.entry
+    if not sample.filled or _is_scratch(entry, uses) or any(each.is_output for each in uses):
         return False
-    is_at_end = any(each.appends or (each.offset or 0) >= entry.size for each in uses)
+    is_at_end = any(each.appends or (each.offset or 0) >= sample.filled for each in uses)
     return is_at_end and not scratch_files.is_rotated(entry.name)
 
 
@@ -167,14 +184,14 @@ def presumed(names: Iterable[str], wait: Callable[[float], object] = time.sleep)
         wait(GLANCE_S)
     found, appended = set(), []
     for before in (each for each in samples if each.entry.name in used):
-        uses, now = used[before.entry.name], tree.look(before.entry.name)
-        steady = now is not None and now.size == before.entry.size
+        uses, now = used[before.entry.name], sample_of(before.entry.name)
+        steady = now is not None and now.entry.size == before.entry.size
         idle = steady and not before.has_gaps and all(each.offset != before.entry.size for each in uses)
         rewritten = idle or is_rewritten(before)
         if (steady or rewritten) and is_store(before.entry, uses, rewritten=rewritten):
             found.add(main_file(before.entry.name))
-        elif now and now.size - before.entry.size <= RECORD_BYTES and is_appended_store(now, uses):
-            appended.append(now.name)
+        elif now and now.filled - before.filled <= RECORD_BYTES and is_appended_store(now, uses):
+            appended.append(now.entry.name)
     return sorted({*found, *without_journals(appended, found)})[:MAX_STORES]
 
 

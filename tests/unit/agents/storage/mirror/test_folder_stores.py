@@ -103,6 +103,16 @@ def test_a_file_that_stays_open_and_gets_records_is_a_store(shop: Shop, name: st
     assert shop.look(database_watch.GROWING_S) == shop.presumed() == [name]
 
 
+@pytest.mark.parametrize("written", [4, 300_000])
+def test_records_in_reserved_room_show_a_store(shop: Shop, written: int) -> None:
+    file = shop.open("binlog.1", "wb")
+    os.posix_fallocate(file.fileno(), 0, 10 << 20)
+    file.write(b"x" * written)
+    assert shop.look() == shop.look() == []
+    file.write(b"job 1\0\0")
+    assert shop.look(database_watch.GROWING_S) == shop.presumed() == ["binlog.1"]
+
+
 def test_the_journal_beside_a_store_is_not_named_too(shop: Shop) -> None:
     table, journal = shop.open("table", "r+b", b"00000001"), shop.open("journal", "ab")
     shop.look()
