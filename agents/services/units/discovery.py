@@ -223,8 +223,10 @@ def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[_Jobs]:
     files = sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()})
     runs = _does_cron_run()
     usual = [("", f"/{each.relative_to(ROOT)}", each) for each in files if not _IGNORED.search(each.name)]
+    # A web server hosts the application of another package, which names its folder and its jobs after itself.
+    names = {application.stem, *(each.split("/")[3] for each in signs.folders if each.startswith("/var/lib/"))}
     for unit, file, place in (*cron_jobs.moved_files(ROOT), *usual):
-        is_named = file in application.package.cron_jobs or os.path.basename(file) == application.stem
+        is_named = file in application.package.cron_jobs or os.path.basename(file) in names
         jobs = _jobs_in(file, place)
         own = [job for user, job in jobs if is_named or signs.fit_job(user, job)]
         if not all(map(_GUARDED.search, own)):

@@ -137,7 +137,10 @@ class Return:
     def _remaining(self, found: Survey) -> Iterator[str]:
         for unit in filter(is_cron_unit, self.units):
             for node in found.absent:
-                yield f"{node} is offline. Its cron jobs stay in {cron_jobs.folder_of(unit)}, and do not run."
+                yield (
+                    f"{node} is offline. Its cron jobs stay in {cron_jobs.folder_of(unit)}, and do not run. "
+                    "If it shall run them, copy those files back to their former places when it has returned."
+                )
         routed = (each.address for each in found.machines.values() if each.address.assigned_to)
         if address := next(routed, None):
             yield f"{address.provider} goes on routing {self.ips[0]} to {address.assigned_to}, until you change that."
