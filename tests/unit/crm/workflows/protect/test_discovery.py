@@ -83,11 +83,12 @@ def test_a_file_can_move_if_all_its_jobs_are_the_applications(found):
     ]
 
 
-def test_the_script_of_a_hosted_application_is_named_like_its_folder(found, tmp_path):
+def test_the_script_of_a_hosted_application_is_named_like_its_folder(found, tmp_path, monkeypatch):
     (script := tmp_path / "etc/cron.daily/wiki").write_text("#!/bin/sh\nphp /usr/share/wiki/cleanup.php\n")
     script.chmod(0o755)
-    assert "/etc/cron.daily/wiki" not in discovery.belongings("shop.service", ["/var/lib/shop"]).cron_files
-    assert "/etc/cron.daily/wiki" in discovery.belongings("shop.service", ["/var/lib/wiki/data"]).cron_files
+    assert "/etc/cron.daily/wiki" not in discovery.belongings("shop.service", []).cron_files
+    monkeypatch.setattr(discovery, "hosted", lambda _: ["/var/lib/wiki/data"])
+    assert "/etc/cron.daily/wiki" in discovery.belongings("shop.service", []).cron_files
 
 
 def test_a_folder_behind_a_link_is_state_that_does_not_follow(found, tmp_path, monkeypatch):
