@@ -111,7 +111,7 @@ def _check_targets(key: str, targets: list[str], nodes: list[NodeSection], probl
 
 
 def _resolve_quorum_disk(given: TieBreakerSection, timers: Timers | None, problems: Problems) -> TieBreaker:
-    """Resolve a quorum disk. It must decide before a member is declared dead: see docs/guide/quorum-disk.md."""
+    """Resolve a quorum disk. It must decide before a member is declared dead: see docs/reference/quorum.md."""
     interval_ms, tko = _resolve_rounds(given, timers, "the disk knows", problems)
     if not given.device:
         problems.add(f"{KEY}.device", "expected the shared device, such as /dev/disk/by-id/...")
@@ -154,7 +154,7 @@ def _resolve_heuristics(given: TieBreakerSection, problems: Problems) -> tuple[t
 def _resolve_arbiter(
     given: TieBreakerSection, timers: Timers | None, expected_votes: int, problems: Problems
 ) -> TieBreaker:
-    """Resolve an arbiter. It must decide before a member is declared dead: see docs/guide/arbiter.md."""
+    """Resolve an arbiter. It must decide before a member is declared dead: see docs/reference/quorum.md."""
     interval_ms, tko = _resolve_rounds(given, timers, "the arbiter knows", problems)
     if not given.address:
         problems.add(f"{KEY}.address", "expected where vigil-arbiter runs: host or host:port")

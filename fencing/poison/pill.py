@@ -74,8 +74,8 @@ def kill(
     Raise PillError if this is uncertain, or if `within_s` is too short. `foreign`: SBD's own daemon runs on the node.
     `member`: the cluster has seen the node, so it may run although its watcher has stopped.
 
-    There is one exception: a virtual machine that its host has paused (docs/guide/fencing.md). Its watchdog is paused,
-    too.
+    There is one exception: a virtual machine that its host has paused (docs/reference/fence-devices.md).
+    Its watchdog is paused, too.
     """
     began = time.monotonic()
     sent = send(disks, node, message, sender, within_s)

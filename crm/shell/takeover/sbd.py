@@ -52,7 +52,7 @@ def convert(cib: etree._Element, *, has_watcher: bool) -> tuple[list[str], list[
     if devices and not has_watcher:
         obstacles.append(
             f"{devices[0].get('id')} fences by SBD's disks, and {WATCHER}.service, which has to read them, "
-            f"is not installed here (crm help guide/fencing)"
+            f"is not installed here (crm help reference/fence-devices)"
         )
     return notes, obstacles
 

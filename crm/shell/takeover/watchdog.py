@@ -61,7 +61,7 @@ def convert(cib: etree._Element) -> None:
 
 
 def obstacles(config: Config) -> Iterator[str]:
-    """Yield the reason why the watchdog alone cannot fence in this cluster (docs/guide/watchdog.md)."""
+    """Yield the reason why the watchdog alone cannot fence in this cluster (docs/reference/watchdog.md)."""
     quorum = config.quorum
     if quorum.two_node or quorum.policy == "ignore" or quorum.tie_breaker.shared:
         yield (

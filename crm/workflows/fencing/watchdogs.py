@@ -148,7 +148,7 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
         raise NotPossible(NOT_YET, ["the disk is missing; expected --disk /dev/disk/by-id/..."])
     if others := [name for name, each in machines.items() if each.pill_disks and list(each.pill_disks) != [path]]:
         raise NotPossible(
-            NOT_YET, [f"vigil-sbd on {', '.join(others)} watches other disks; see crm help guide/fencing"]
+            NOT_YET, [f"vigil-sbd on {', '.join(others)} watches other disks; see crm help reference/fence-devices"]
         )
     found, timeout_s = _on_all(target, machines, "disk", disk=path), request.timeout_s or PILL_TIMEOUT_S
     made_s = found[site.here]["timeout_s"]

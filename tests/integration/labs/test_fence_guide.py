@@ -1,4 +1,4 @@
-"""The configurations of docs/guide/fencing.md are accepted unchanged, and together they pass `crm fencing check`."""
+"""The examples of docs/reference/fence-devices.md are accepted unchanged, and together pass `crm fencing check`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from fencing.poison.times import derive
 
 pytestmark = pytest.mark.needs("fence_ipmilan", "stonith")
 
-GUIDE = Path(__file__).parents[3] / "docs" / "guide" / "fencing.md"
+GUIDE = Path(__file__).parents[3] / "docs" / "reference" / "fence-devices.md"
 STATEMENT = re.compile(r"^ +(?:primitive|property|fencing_topology) .*?(?<!\\)$", re.MULTILINE | re.DOTALL)
 EMPTY = """<cib crm_feature_set="3.16.2" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/>
 <nodes><node id="1" uname="alpha"/><node id="2" uname="beta"/></nodes><resources/><constraints/></configuration><status/></cib>"""

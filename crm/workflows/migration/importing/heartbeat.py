@@ -192,7 +192,9 @@ class _Heartbeat:
                     f"{directive} {told}: configure  primitive fence stonith:{kind} ...  (crm ra info stonith:{kind})",
                 )
             case "serial":
-                self.note(place, f'the serial cable on {rest}: add a link with mode = "serial" (crm help guide/links)')
+                self.note(
+                    place, f'the serial cable on {rest}: add a link with mode = "serial" (crm help reference/links)'
+                )
             case _:
                 self.remainder.add(place, "", directive, f"{directive} {rest}".strip())
 

@@ -63,7 +63,7 @@ COROSYNC: Final[Table] = table(
 = model net: an arbiter
 = heuristics: heuristics of the arbiter
 . votes timeout sync_timeout: they follow from the algorithm and from timers.deadtime_ms
-! disk: see crm help guide/quorum-disk
+! disk: see crm help guide/quorum#two-nodes-with-a-quorum-disk
 
 [net]
 = host: where vigil-arbiter runs

@@ -18,7 +18,7 @@ HEARTBEAT: Final[Table] = table(
 = crm pacemaker: the resources are in the CIB
 = respawn: see the notes; ipfail becomes location rules
 ! mcast6 ucast6: give each node an IPv6 address: --node NAME=ADDRESS
-! serial: add a link with mode = "serial" (crm help guide/links)
+! serial: add a link with mode = "serial" (crm help reference/links)
 ! stonith stonith_host: configure a fence device:  crm ra list stonith
 ! hbaping: Fibre Channel devices cannot be pinged; use another tie-breaker (crm help guide/quorum)
 ! autojoin: nodes are listed in vigil.toml;  crm cluster add  adds one while the cluster runs
