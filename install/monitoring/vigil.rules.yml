@@ -1,5 +1,5 @@
 # Alert rules of Vigil for Prometheus. Scrape every node. Each cluster needs a name of its own.
-# `crm help guide/monitoring` explains the alerts, and `crm help guide/troubleshooting` the codes.
+# `crm help reference/metrics` explains the alerts, and `crm help guide/troubleshooting` the codes.
 groups:
   - name: vigil
     rules:

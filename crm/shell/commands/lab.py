@@ -418,7 +418,7 @@ def provider_fault(
     times: Annotated[int | None, typer.Option(min=1, help="End the fault after this many requests.")] = None,
     name: Name = "lab",
 ) -> None:
-    """Give the provider a fault, for one node or for all (crm help guide/lab)."""
+    """Give the provider a fault, for one node or for all (crm help reference/lab)."""
     if times and fault is Fault.HANG:
         raise typer.BadParameter("a hang lasts until crm lab provider heal; expected no --times")
     _ask_provider(name, "fault", fault=fault, node=node or None, times=times)

@@ -1,6 +1,6 @@
 """Write the files from which a lab's nodes start: vigil.toml for each node, the keys, and the hosts table.
 
-The settings come from the functions that `crm cluster init` uses, so a lab behaves as servers do. docs/guide/lab.md
+The settings come from the functions that `crm cluster init` uses, so a lab behaves as servers do. docs/reference/lab.md
 lists each setting that differs, and a test compares that list with the files.
 """
 

@@ -34,7 +34,7 @@ _SECTIONS: Final = (
     ("Meta-attributes of clones", "`meta` of a clone, beside those of resources.", options.CLONE_META),
     ("Meta-attributes of groups", "`meta` of a group, beside those of resources.", options.GROUP_META),
     ("Operations", "`op ACTION NAME=VALUE` of a resource, or `op_defaults` for all.", options.OPERATION_META),
-    ("Alerts", "`meta` of an alert or of a recipient; see [the guide](../guide/alerts.md).", options.ALERT_META),
+    ("Alerts", "`meta` of an alert or of a recipient; see [alerts](alerts.md#options).", options.ALERT_META),
 )
 _WORDS: Final = {
     values.BOOLEAN: "boolean",

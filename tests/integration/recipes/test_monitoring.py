@@ -64,7 +64,8 @@ def test_each_rule_is_valid_documented_and_provoked_here() -> None:
     subprocess.run(["promtool", "check", "rules", SHIPPED / "vigil.rules.yml"], check=True)
     alerts = set(re.findall(r"alert: (\w+)", RULES))
     assert alerts == set(re.findall(r'\.fires\("(\w+)"', Path(__file__).read_text()))
-    assert alerts == set(re.findall(r"(?m)^\| `(\w+)`", (SHIPPED / "../../docs/guide/monitoring.md").read_text()))
+    documented = (SHIPPED / "../../docs/reference/metrics.md").read_text().partition("## Alert rules")[2]
+    assert alerts == set(re.findall(r"(?m)^\| `(\w+)`", documented))
 
 
 @pytest.mark.extended

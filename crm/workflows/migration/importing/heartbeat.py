@@ -68,7 +68,7 @@ OWN_PROGRAMS: Final = {
     "dopd": "DRBD calls crm-fence-peer.9.sh in its place (handler fence-peer)",
     "ifcheckd": "use a clone of ocf:heartbeat:ethmonitor",
     "mgmtd": "it was for Heartbeat's window; `crm console` opens today's",
-    "hbagent": "metrics and events are described in crm help guide/events-and-metrics",
+    "hbagent": "metrics and events are described in crm help guide/monitoring",
     **dict.fromkeys(
         ("ccm", "cib", "crmd", "lrmd", "stonithd", "attrd"), "it is a part of Heartbeat, and Vigil has its own"
     ),

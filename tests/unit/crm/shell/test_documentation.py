@@ -207,7 +207,7 @@ def test_every_page_of_the_documentation_is_reached_from_the_readme() -> None:
 
 
 def test_metrics_of_an_example_exist() -> None:
-    text = (ROOT / "docs/guide/events-and-metrics.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/reference/metrics.md").read_text(encoding="utf-8")
     told = set(re.findall(r"`((?:vigil|ha_cluster)_\w+)`", text))
     used = {
         found
@@ -236,7 +236,7 @@ ELSEWHERE = {
     "takeover": "docs/guide/migration.md",
     "cluster": "docs/reference/cluster.md",
     "configure": "docs/reference/configure-language.md",
-    "lab": "docs/guide/lab.md",
+    "lab": "docs/reference/lab.md",
 }
 """The pages that describe the commands of a level, besides the reference of the shell."""
 

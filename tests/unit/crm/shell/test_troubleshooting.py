@@ -55,7 +55,7 @@ def test_an_unknown_topic_is_an_error(word: str, hint: str, capsys: pytest.Captu
 
 def test_commands_stay_whole_and_links_become_commands() -> None:
     page = "Type `crm node\nstandby n1`, see [this](../glossary.md#dc).\n\n    a  **b**\n\n| k | v |\n|-|-|\n| x | y\\|z |\n"
-    assert terminal.render(topics.Topic("guide/lab", page), 12).splitlines() == [
+    assert terminal.render(topics.Topic("guide/quorum", page), 12).splitlines() == [
         *("Type", "`crm node standby n1`,", "see this", "(`crm help glossary#dc`).", ""),
         *("    a  **b**", "", "- x", "    v: y|z"),
     ]

@@ -78,7 +78,7 @@ def test_every_display_has_the_same_verdict(
 
 
 def test_the_alarms_of_the_manual_tell_an_outage_from_a_stop_on_purpose() -> None:
-    manual = (ROOT / "docs/guide/events-and-metrics.md").read_text()
+    manual = (ROOT / "docs/reference/metrics.md").read_text()
     rules = re.findall(r'alert: (\w+)\s+expr: (\w+)\{(\w+="[^"]+")\} == (\d)', manual)
 
     def firing(text: str) -> set[str]:

@@ -49,7 +49,7 @@ KEEPALIVED: Final[Table] = table(
 . enable_script_security: agents and their parameters are changed by the cluster's administrators only
 . startup_script_timeout shutdown_script_timeout: it belongs to a script that is reported
 . snmp_socket enable_snmp_vrrp enable_snmp_checker enable_snmp_rfc enable_snmp_rfcv2 enable_snmp_rfcv3 enable_snmp_keepalived enable_traps enable_dbus
-    dbus_service_name: metrics and events are described in crm help guide/events-and-metrics
+    dbus_service_name: metrics and events are described in crm help guide/monitoring
 . tmp_config_directory config_save_dir process_names process_name vrrp_process_name checker_process_name bfd_process_name max_auto_priority
     min_auto_priority_delay vrrp_priority checker_priority bfd_priority vrrp_no_swap checker_no_swap bfd_no_swap vrrp_cpu_affinity checker_cpu_affinity
     bfd_cpu_affinity vrrp_rt_priority checker_rt_priority bfd_rt_priority vrrp_rlimit_rttime checker_rlimit_rttime bfd_rlimit_rttime

@@ -1,6 +1,6 @@
 """Compares what Vigil has said during a trial with what the clients saw. It does no I/O, and reads no clock.
 
-The times are those that docs/guide/alerts.md and checks.md promise. They are not imported, so that a change of the
+The times are those that docs/reference/alerts.md and the checks promise. They are not imported, so that a change of the
 product does not change its judge.
 """
 

@@ -44,13 +44,13 @@ def test_every_record_is_of_a_kind_that_can_be_asked_for() -> None:
     assert frozenset[str]().union(*select.GROUPS.values()) == recorded()
 
 
-def test_the_guide_names_every_metric_and_no_other() -> None:
+def test_the_reference_names_every_metric_and_no_other() -> None:
     text = code("crm/health/metrics") + (ROOT / "crm/daemon/observers/metrics.py").read_text(encoding="utf-8")
-    assert first_column("docs/guide/events-and-metrics.md", "## Metrics") == set(METRIC.findall(text))
+    assert first_column("docs/reference/metrics.md", "## Metrics") == set(METRIC.findall(text))
 
 
-def test_the_guide_to_alerts_names_every_variable() -> None:
-    text = (ROOT / "docs/guide/alerts.md").read_text(encoding="utf-8")
+def test_the_reference_of_alerts_names_every_variable() -> None:
+    text = (ROOT / "docs/reference/alerts.md").read_text(encoding="utf-8")
     source = (ROOT / "crm/health/alerts/alert_events.py").read_text(encoding="utf-8")
     given = set(re.findall(r"\b([a-z_]+)=record|\b(?:node|task|rc|desc|rsc|status|nodeid)(?==)", source))
     wanted = {"kind", "node", "recipient", "desc", "nodeid", "task", "rc", "rsc", "target_rc", "status", "interval"}

@@ -1,4 +1,4 @@
-"""A lab node has the settings of `crm cluster init`, apart from those that docs/guide/lab.md lists."""
+"""A lab node has the settings of `crm cluster init`, apart from those that docs/reference/lab.md lists."""
 
 import re
 import tomllib
@@ -12,7 +12,7 @@ from crm.shell.lab import disk
 from crm.shell.lab.configuration import node_configuration, timers_for
 from crm.shell.lab.layout import SWITCH_ADDRESS, Isolation, Lab, LabError, TieBreaker, Timers
 
-PAGE = (Path(__file__).parents[5] / "docs/guide/lab.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[5] / "docs/reference/lab.md").read_text(encoding="utf-8")
 LISTED = set(re.findall(r"`(\w+\.[\w.]+)`", PAGE.partition("## Differences from servers")[2]))
 
 
