@@ -1,4 +1,4 @@
-"""Control a Vigil cluster from Python programs on any machine. See docs/guide/remote-administration.md.
+"""Control a Vigil cluster from Python programs on any machine. See docs/guide/secrets.md.
 
 Read `cluster` first.
 

@@ -38,7 +38,7 @@ class ReplacementPage:
         node, cib = lookup.node(snapshot.status, self._name), read(target)
         name, may = node.name, Rights(snapshot, target)
         if node.kind not in ("", "member"):
-            raise ApiError(errors.BAD_REQUEST, f"{name} is no member; see crm help guide/remote-nodes")
+            raise ApiError(errors.BAD_REQUEST, f"{name} is no member; see crm help reference/remote-nodes")
         known = next((each for each in state_in(cib).nodes if each.name == name), None)
         online, standby = bool(known and known.online), bool(known and known.standby)
         view = self._html.parts("replacement.parts.html")

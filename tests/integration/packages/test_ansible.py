@@ -1,4 +1,4 @@
-"""Debian's Ansible runs the playbook of docs/guide/automation.md, by ssh, on servers with systemd."""
+"""Debian's Ansible runs the playbook of docs/guide/configuration.md, by ssh, on servers with systemd."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class Site:
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     folder = tmp_path_factory.mktemp("ansible")
-    blocks = dict(re.findall(r"(?s)```(\w+)\n(.*?)```", (ROOT / "docs/guide/automation.md").read_text()))
+    blocks = dict(re.findall(r"(?s)```(\w+)\n(.*?)```", (ROOT / "docs/guide/configuration.md").read_text()))
     files = {
         "inventory": blocks["ini"],
         # A busy machine must not cost a node its membership.

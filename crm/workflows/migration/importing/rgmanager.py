@@ -344,7 +344,7 @@ class Services:
             self.note(
                 element.place,
                 f"{source.title}: a file system that several nodes mount needs DLM, and DLM needs corosync: "
-                f"let Vigil run on top of it (crm help guide/corosync)",
+                f"let Vigil run on top of it (crm help guide/migration#keep-corosync)",
             )
         _, called = AGENTS[tag]
         parameters = {called[key]: source.get(key) for key in called if key in source.values}

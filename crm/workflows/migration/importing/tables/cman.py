@@ -17,9 +17,9 @@ CMAN: Final[Table] = table(
 = name: the cluster's name
 = cman totem quorumd clusternodes fencedevices rm: see these elements
 ! fence_xvmd: start fence_virtd on the hosts of virtual machines
-! dlm gfs_controld group: DLM and GFS2 need corosync itself: let Vigil run on top of corosync (crm help guide/corosync)
+! dlm gfs_controld group: DLM and GFS2 need corosync itself: let Vigil run on top of corosync (crm help guide/migration#keep-corosync)
 ! uidgid: api.group of vigil.toml says who may use the cluster's commands
-! clvmd: shared volume groups need DLM: let Vigil run on top of corosync (crm help guide/corosync), or use LVM-activate with system_id
+! clvmd: shared volume groups need DLM: let Vigil run on top of corosync (crm help guide/migration#keep-corosync), or use LVM-activate with system_id
 . config_version alias: Vigil counts versions itself
 . fence_daemon logging: a node is fenced as soon as it is lost; the journal has the log
 

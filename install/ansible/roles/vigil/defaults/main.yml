@@ -1,4 +1,4 @@
-# `crm help guide/automation` explains these variables.
+# `crm help reference/automation` explains these variables.
 vigil_package: ""
 vigil_cluster_name: vigil
 # All nodes, also those that --limit leaves out. Otherwise a new node could found a second cluster.

@@ -55,7 +55,7 @@ def test_commands_change_the_configuration_and_record_their_user(node: Node, ali
 def test_the_example_of_the_guide_runs(
     node: Node, alice: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    guide = Path(__file__).resolve().parents[5] / "docs/guide/remote-administration.md"
+    guide = Path(__file__).resolve().parents[5] / "docs/guide/secrets.md"
     (example,) = re.findall(r"```python\n(.*?)```", guide.read_text(), re.DOTALL)
     monkeypatch.setenv("VIGIL_CERTIFICATE", str(alice))
     exec(example.replace("n1,n2", node.host), {})
