@@ -1,4 +1,4 @@
-"""Types the commands with `--data` of docs/guide/applications.md. No acknowledged write may be lost."""
+"""Types the commands with `--data` of docs/recipes/applications.md. No acknowledged write may be lost."""
 
 from __future__ import annotations
 

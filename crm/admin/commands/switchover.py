@@ -64,7 +64,7 @@ class Switchover(OnResource["Switch"]):
             yield from (Cost(Kind.DATA, data_loss.of_promotion(data, node)) for node in unmeasured)
             if data.agent == PGSQL:
                 locked = f"{PGSQL} does not let the old primary follow until you replace its data"
-                yield Cost(Kind.UNPROTECTED, f"{data.clone.id}: {locked} (crm help recipes/pgsql).")
+                yield Cost(Kind.UNPROTECTED, f"{data.clone.id}: {locked} (crm help recipes/postgresql-debian-agents).")
 
     def live_costs(self, cib: _Element, cluster: Target) -> Iterator[Cost]:
         from crm.admin.verbs.replicas import databases

@@ -131,7 +131,7 @@ def _by_dns(target: Target, ip: str, home: str, other: str) -> Report:
         return Report((), remaining=(f"{other} gets no DNS answer from {ip} by UDP. {hint}",))
     if ip_address(sender) != ip_address(ip):
         wrong = f"{other} has asked {ip} for a name by UDP, but the answer came from {sender}. Clients drop it."
-        return Report((), (wrong, f"Let the server listen on {ip} itself. See:  crm help guide/applications"))
+        return Report((), (wrong, f"Let the server listen on {ip} itself. See:  crm help recipes/applications"))
     return Report((f"{other} gets a DNS answer from {ip} by UDP.",))
 
 

@@ -1,4 +1,4 @@
-"""Types docs/guide/applications.md for real applications, and checks its promises with their own protocols."""
+"""Types docs/recipes/applications.md for real applications, and checks its promises with their own protocols."""
 
 from __future__ import annotations
 

@@ -210,7 +210,7 @@ def test_a_lost_cluster_comes_back_from_its_backup(servers: dict[str, Server]) -
     the password of a fence device and a secret parameter.
     """
     alpha, beta = servers["alpha"], servers["beta"]
-    page = (ROOT / "docs/guide/backup.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/guide/backup.md").read_text(encoding="utf-8").partition("\n## Get back a file")[0]
     backup, _, restore, _ = [
         line.strip().replace("crm ", "vigil ", 1) for line in re.findall(r"^    .+", page, re.MULTILINE)
     ]

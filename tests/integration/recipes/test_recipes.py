@@ -281,7 +281,7 @@ def test_the_entry_to_a_kubernetes_control_plane(room: Room, tmp_path: Path) -> 
 
 @pytest.mark.extended
 def test_postgresql_with_a_standby(room: Room) -> None:
-    page, lab = "pgsql.md", room.lab
+    page, lab = "postgresql-debian-agents.md", room.lab
     for node in lab.nodes:
         room.on(node, block(page, "both"))
     room.on("n1", here(block(page, "first")))

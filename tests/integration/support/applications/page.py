@@ -8,7 +8,7 @@ from pathlib import Path
 
 from crm.shell.lab.layout import SUBNET
 
-PAGE = Path(__file__).resolve().parents[4] / "docs/guide/applications.md"
+PAGE = Path(__file__).resolve().parents[4] / "docs/recipes/applications.md"
 
 
 class Loss(StrEnum):
