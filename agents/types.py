@@ -25,6 +25,8 @@ SELF_FENCING: Final = "fence_watchdog"
 RELEASED: Final = "released"
 """The meta-attribute of a probe that answers "not running" without an agent. `crm unprotect` sets it, so that the
 cluster can delete a resource without stopping it."""
+SPARE_CHECK: Final = ("CRM_meta_look", "nothing")
+"""The meta-attribute of the probes with which a spare keeps checking itself. No start relies on their results."""
 
 
 class Standard(StrEnum):

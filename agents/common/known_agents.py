@@ -213,6 +213,7 @@ ROUTED_ADDRESS: Final = Row(
     anycast=True,
 )
 CLOUD_ADDRESS: Final = Row("CloudAddress", "vigil", _IP, holds_data=False, by_provider=True)
+IPADDR: Final = Row("IPaddr", "vigil", _IP, holds_data=False)
 ADDRESSES: Final = Row("Addresses", "vigil", (Claim(Kind.ADDRESS, ("addresses",), is_list=True),), holds_data=False)
 NOTIFY: Final = Row("Notify", "vigil", references=(Reference("checks", "it ignores that check"),), holds_data=False)
 PROBE_PORT: Final = Row(
@@ -233,7 +234,7 @@ _OWN: Final = (
     Row("Check", "vigil", holds_data=False, sets_attributes=True),
     Row("DLM", "vigil", units=("dlm",), needs_corosync=True),
     Row("Dummy", "vigil", migrates=True),
-    Row("IPaddr", "vigil", _IP, holds_data=False),
+    IPADDR,
     NOTIFY,
     Row("Process", "vigil"),
     Row("RealServer", "vigil", holds_data=False),

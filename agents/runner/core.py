@@ -24,6 +24,7 @@ from typing import Final
 
 from agents.common import secrecy
 from agents.runner import command, inline_monitors, published_environment
+from agents.runner.address_monitors import AddressMonitors
 from agents.runner.command import Command, Convention
 from agents.runner.containers.units import UnitContainers
 from agents.runner.diagnosis import agent_output
@@ -106,6 +107,7 @@ class Runner:
         self._slots = {recurring: asyncio.Semaphore(MAX_AT_ONCE) for recurring in (False, True)}
         self._favours = Priorities()
         self._sessions = Sessions()
+        self._addresses = AddressMonitors()
         self._shutdown_order = None if ledger is None else ShutdownOrder(base)
         # Agents keep their state files here. After a boot the folder does not exist yet.
         with contextlib.suppress(OSError):
@@ -162,6 +164,8 @@ class Runner:
         # A dead disk can block all monitors at once. The stops that follow must not wait for them.
         async with self._slots[operation.interval_ms > 0]:
             run = partial(self._answer, convention, operation, prepared, step)
+            if self.supervises:
+                run = partial(self._addresses.answer, operation, prepared, run)
             return await (run() if self._remains is None else self._remains.around(operation, run))
 
     async def _is_known(self, operation: Operation) -> bool:

@@ -14,16 +14,14 @@ one machine at a time, and begins with the one that has answered last.
 from __future__ import annotations
 
 import contextlib
-import fcntl
-import os
 import select
 import socket
-import struct
 import time
 from collections.abc import Collection, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from agents.common.net.local_addresses import SIOCGIFFLAGS, ask_interface
 from messaging.links import arp, witnesses
 from messaging.links.witness_probe import kernel_tables
 from messaging.links.witnesses import Tables, Witness
@@ -38,8 +36,7 @@ CHOOSE_EVERY: Final = 10
 """The witnesses are chosen again at every so many checks, and after each silence."""
 _ETHERNET: Final = 1
 _IFF_RUNNING, _IFF_NOARP = 0x40, 0x80
-_SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927
-_REQUEST: Final = struct.Struct("16sH22x")
+_SIOCGIFHWADDR: Final = 0x8927
 
 
 class Reach(Enum):
@@ -176,19 +173,13 @@ class InterfaceProbe:
 
 def is_running(interface: str) -> bool:
     """Return whether an interface is up and has a carrier."""
-    return bool(_asked(interface, _SIOCGIFFLAGS) & _IFF_RUNNING)
+    return bool(ask_interface(interface, SIOCGIFFLAGS) & _IFF_RUNNING)
 
 
 def _has_neighbours(interface: str) -> bool:
     """Return False for a tunnel and the like, where nobody answers such questions."""
-    return _asked(interface, _SIOCGIFHWADDR) == _ETHERNET and not _asked(interface, _SIOCGIFFLAGS) & _IFF_NOARP
-
-
-def _asked(interface: str, question: int) -> int:
-    """Return the flags or the type of an interface; 0 if it is gone. /sys may show another network namespace."""
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as any_socket, contextlib.suppress(OSError):
-        return int(_REQUEST.unpack(fcntl.ioctl(any_socket, question, _REQUEST.pack(os.fsencode(interface), 0)))[1])
-    return 0
+    is_ethernet = ask_interface(interface, _SIOCGIFHWADDR) == _ETHERNET
+    return is_ethernet and not ask_interface(interface, SIOCGIFFLAGS) & _IFF_NOARP
 
 
 def _is_own(address: str) -> bool:

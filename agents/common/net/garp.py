@@ -130,15 +130,21 @@ def is_here(nic: str, address: str) -> bool:
 
 def ready_addresses(family: int) -> list[tuple[int, bytes]]:
     """Return the usable addresses of a family, each after the index of its interface."""
-    found: list[tuple[int, bytes]] = []
+    return [(index, packed) for index, packed, is_ready in listed_addresses(family) if is_ready]
+
+
+def listed_addresses(family: int, containing: bytes = b"") -> Iterator[tuple[int, bytes, bool]]:
+    """Yield each address of a family, between the index of its interface and whether it is usable.
+
+    Entries without the bytes `containing` are skipped, which saves time on a machine with many addresses.
+    """
     request = struct.pack("=IHHIIBBBBI", 24, _GET_ADDRESSES, _REQUEST_DUMP, 1, 0, family, 0, 0, 0, 0)
-    for entry in netlink_list(request, _NEW_ADDRESS):
+    for entry in (each for each in netlink_list(request, _NEW_ADDRESS) if containing in each):
         its_family, flags, index = struct.unpack_from("=BxBxI", entry)
-        if its_family == family and not flags & _NOT_YET:
+        if its_family == family:
             # On a point-to-point link, `_ADDRESS` is that of the peer, and `_LOCAL` is our own.
             values = netlink_attributes(entry[8:])
-            found.append((index, values.get(_LOCAL, values.get(_ADDRESS, b""))))
-    return found
+            yield index, values.get(_LOCAL, values.get(_ADDRESS, b"")), not flags & _NOT_YET
 
 
 def netlink_list(request: bytes, wanted: int) -> Iterator[bytes]:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import fcntl
+import os
 import re
 import socket
-from collections.abc import Iterable
+import struct
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from agents.common.net import garp
 
@@ -16,6 +19,17 @@ Address = IPv4Address | IPv6Address
 DROP_IN: Final = Path("/etc/systemd/system/keepalived.service.d/replaced-by-vigil.conf")
 """It exists on a machine that has changed over from keepalived."""
 _LOOPBACK: Final = 1
+SIOCGIFFLAGS: Final = 0x8913
+_IFF_UP: Final = 0x1
+_REQUEST: Final = struct.Struct("16sH22x")
+
+
+class Place(NamedTuple):
+    """An address on an interface. `is_usable`: the interface is switched on, and the kernel has found no duplicate."""
+
+    packed: bytes
+    interface: str
+    is_usable: bool
 
 
 def plain(address: Address) -> Address:
@@ -27,6 +41,25 @@ def addresses() -> list[tuple[int, Address]]:
     """Return each address with the index of its interface. Those on lo belong to a real server, and are left out."""
     found = (each for family in (socket.AF_INET, socket.AF_INET6) for each in garp.ready_addresses(family))
     return [(index, ip_address(packed)) for index, packed in found if index != _LOOPBACK]
+
+
+def find_places(wanted: Collection[Address]) -> frozenset[Place]:
+    """Return all places of some addresses, also those on lo. Raise OSError if an interface goes meanwhile."""
+    packed, found = {each.packed for each in wanted}, set()
+    only = min(packed) if len(packed) == 1 else b""
+    for family in {socket.AF_INET if each.version == 4 else socket.AF_INET6 for each in wanted}:
+        for index, address, is_ready in garp.listed_addresses(family, only):
+            if address in packed:
+                name = socket.if_indextoname(index)
+                found.add(Place(address, name, is_ready and bool(ask_interface(name, SIOCGIFFLAGS) & _IFF_UP)))
+    return frozenset(found)
+
+
+def ask_interface(interface: str, question: int) -> int:
+    """Return the flags or the type of an interface; 0 if it is gone. /sys may show another network namespace."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as any_socket, suppress(OSError):
+        return int(_REQUEST.unpack(fcntl.ioctl(any_socket, question, _REQUEST.pack(os.fsencode(interface), 0)))[1])
+    return 0
 
 
 def held(wanted: Iterable[Address], present: Iterable[tuple[int, Address]]) -> dict[Address, int]:
