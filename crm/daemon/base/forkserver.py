@@ -1,7 +1,7 @@
 """Starts the node's warm process (`crm.shell.forkserver`) when the first command asks for it.
 
 Theory of operation. This daemon listens on RUN_DIR/warm.sock until a client connects, and passes the socket to a
-process that answers from then on. That process ends after an hour without commands, or when its files have changed (an
+process that answers from then on. That process ends soon after the last command, or when its files have changed (an
 upgrade); then this daemon listens again. An idle node has no such process. Commands work without it, only slower: after
 several quick ends this daemon stops listening.
 """

@@ -7,9 +7,9 @@ possible, it closes the connection, and the command runs in the calling process.
 none can harm the next.
 
 When a command has ended, the child reports which modules it had to load. The parent loads them while it is idle, and
-builds the commands that they define. The process has no state that could be lost. It ends after an hour without
-commands, and when a file of a loaded module of Vigil has changed (an upgrade). If a client is killed, its command is
-killed, too.
+builds the commands that they define. The process has no state that could be lost. It ends after `UNUSED_MS`
+without commands, and when a file of a loaded module of Vigil has changed (an upgrade). If a client is killed, its
+command is killed, too.
 
 Most of a short command's time goes to copying pages of memory after the fork. Python writes to every object that it
 reads, because it counts references. So this code avoids reading many objects, such as the names of all modules.
@@ -45,8 +45,8 @@ REQUEST_S: Final = 2.0
 REQUEST_BYTES: Final = 4 << 20
 IDLE_MS: Final = 5
 """Time in milliseconds without a request after which the next module is loaded."""
-UNUSED_MS: Final = 3_600_000
-"""Time in milliseconds without a request after which the process ends."""
+UNUSED_MS: Final = 150_000
+"""Time in milliseconds without a request after which the process ends. A monitor every two minutes keeps it."""
 LEARNT_BYTES: Final = 100_000
 LIBRARIES: Final = frozenset(
     (
