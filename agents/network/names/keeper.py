@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -15,6 +14,7 @@ from agents.common.foreign_text import printable
 from agents.common.formats.name_attribute import Standing, Verdict
 from agents.common.net import requests
 from agents.common.secrecy import covered
+from agents.keeper.clock import Clock
 from agents.network.names.agent import DNSName
 from agents.network.names.rules import Rules, Sight
 from agents.network.names.servers import DnsError, NameServers, Zone
@@ -28,27 +28,35 @@ class Keeper:
     """Keeps the name on one node. Raises ValueError if that has no address."""
 
     def __init__(
-        self, settings: Settings, node: str, check_s: float, servers: Callable[[], NameServers] | None = None
+        self,
+        settings: Settings,
+        node: str,
+        check_s: float,
+        servers: Callable[[], NameServers] | None = None,
+        clock: Clock | None = None,
     ) -> None:
+        self._clock = clock or Clock()
         self._settings, self._wanted = settings, settings.records_of(node)
         self._servers = servers or partial(NameServers, settings)
         self.rules = Rules(self._wanted, settings.ttl_s, check_s)
         self._zone: Zone | None = None
 
-    def round(self, clock: Callable[[], float] = time.monotonic) -> Verdict:
+    def round(self) -> Verdict:
         """Update the name if that is due, and return what its servers say."""
         servers, problem = self._servers(), ""
-        if self._settings.command and self.rules.is_update_due(clock()):  # It must not wait for a dead resolver.
-            self.rules.on_update(run_command(self._settings, self._wanted), clock())
+        if self._settings.command and self.rules.is_update_due(
+            self._clock.steady_s()
+        ):  # It must not wait for a dead resolver.
+            self.rules.on_update(run_command(self._settings, self._wanted), self._clock.steady_s())
         try:
             self._zone = servers.find_zone()
         except DnsError as error:  # The servers of the last round may still answer.
             problem = str(error)
-        if not self._settings.command and self.rules.is_update_due(clock()):
-            self.rules.on_update(self._update(servers, problem), clock())
+        if not self._settings.command and self.rules.is_update_due(self._clock.steady_s()):
+            self.rules.on_update(self._update(servers, problem), self._clock.steady_s())
         sight = servers.look(self._zone) if self._zone else Sight()
-        self.rules.on_sight(sight if sight.answers else replace(sight, problem=problem), clock())
-        return self.rules.verdict(clock())
+        self.rules.on_sight(sight if sight.answers else replace(sight, problem=problem), self._clock.steady_s())
+        return self.rules.verdict(self._clock.steady_s())
 
     def _update(self, servers: NameServers, problem: str) -> str:
         if self._zone is None:
@@ -76,24 +84,24 @@ def run_command(settings: Settings, records: Records) -> str:
 
 
 def main() -> None:
-    agent, before = DNSName(), Verdict()
+    agent, before, clock = DNSName(), Verdict(), Clock()
     try:
-        keeper = Keeper(agent.settings(), agent.node, agent.check_interval)
+        keeper = Keeper(agent.settings(), agent.node, agent.check_interval, clock=clock)
     except ValueError as error:
         while True:
             agent.process.show_life()
             is_told = agent.report(Verdict(Standing.WRONG, agent.ttl, str(error)))
-            time.sleep(agent.check_interval if is_told else REPORT_AGAIN_S)
+            clock.sleep(agent.check_interval if is_told else REPORT_AGAIN_S)
     while True:
         agent.process.show_life()
         verdict = keeper.round()
         if before.has_arrived and verdict.standing in (Standing.MOVING, Standing.WRONG):
             sys.stderr.write(f"{agent.name} has changed, and is written again: {verdict.detail}\n")
-        before, until_s = verdict, time.monotonic() + keeper.rules.pause_s(time.monotonic())
+        before, until_s = verdict, clock.steady_s() + keeper.rules.pause_s(clock.steady_s())
         # Each round reports, because the cluster forgets the attribute when Vigil restarts.
-        while not agent.report(verdict) and time.monotonic() + REPORT_AGAIN_S < until_s:
-            time.sleep(REPORT_AGAIN_S)
-        time.sleep(max(0.0, until_s - time.monotonic()))
+        while not agent.report(verdict) and clock.steady_s() + REPORT_AGAIN_S < until_s:
+            clock.sleep(REPORT_AGAIN_S)
+        clock.sleep(max(0.0, until_s - clock.steady_s()))
 
 
 if __name__ == "__main__":
