@@ -220,12 +220,10 @@ class _Jobs(NamedTuple):
 
 def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[_Jobs]:
     """Yield the files with jobs for an application. Their lines can have passwords, and stay here."""
-    files = sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()})
     runs = _does_cron_run()
-    usual = [("", f"/{each.relative_to(ROOT)}", each) for each in files if not _IGNORED.search(each.name)]
     # A web server hosts the application of another package, which names its folder and its jobs after itself.
     names = {application.stem, *(each.split("/")[3] for each in signs.folders if each.startswith("/var/lib/"))}
-    for unit, file, place in (*cron_jobs.moved_files(ROOT), *usual):
+    for unit, file, place in _cron_files():
         is_named = file in application.package.cron_jobs or os.path.basename(file) in names
         jobs = _jobs_in(file, place)
         own = [job for user, job in jobs if is_named or signs.fit_job(user, job)]
@@ -233,6 +231,13 @@ def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[_Jobs]:
             is_whole = len(own) == len(jobs) and not any(each.lstrip().startswith("@reboot") for each in own)
             if runs or not is_named or _is_table(file):  # Packages bring scripts, also to machines without cron.
                 yield _Jobs(file, runs and is_whole and CRON_FILE.fullmatch(file) is not None, unit)
+
+
+def _cron_files() -> list[tuple[str, str, Path]]:
+    """Return the unit that has taken each file of cron, if one has, the file's usual path, and its present place."""
+    files = sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()})
+    usual = [("", f"/{each.relative_to(ROOT)}", each) for each in files if not _IGNORED.search(each.name)]
+    return [*cron_jobs.moved_files(ROOT), *usual]
 
 
 def _does_cron_run() -> bool:
