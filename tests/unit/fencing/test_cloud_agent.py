@@ -93,6 +93,7 @@ def run(options):
     )
 
 
+@pytest.mark.needs("ip")
 def test_the_program_loads_its_library_although_it_starts_without_site_packages(mock):
     ended = run({**mock.parameters(), "action": "status", "plug": "n2"})
     assert (ended.returncode, ended.stderr) == (agent.OK, "")

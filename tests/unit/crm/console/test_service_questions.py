@@ -89,7 +89,8 @@ def test_a_control_port_is_not_dhcp():
     assert (clients.text, failover.text) == ("Not at its address", "Not for certain")
     assert answers(udp=None)[0].text == "Not tested"
     checked = SITE.replace(
-        "group shop ip app", "primitive lease ocf:vigil:ServiceCheck params check=ask\ngroup shop ip app lease"
+        "group shop ip app",
+        "primitive lease ocf:vigil:ServiceCheck params check='ask 192.0.2.9'\ngroup shop ip app lease",
     )
     assert [each.health for each in answers(udp=[("192.0.2.9", 67)], site=checked)[:2]] == ["good"] * 2
 

@@ -45,6 +45,7 @@ class Site:
         self.carried = set()
         self.node = ""
         monkeypatch.setattr(machine, "operate", self._operate)
+        monkeypatch.setattr(agent.CloudAddress, "programs", ())
         monkeypatch.setattr(routed, "find_way", lambda ip: routed.Way("eth0"))
         monkeypatch.setattr(agent, "Cluster", lambda: Cluster(Daemon(self, self.node)))
         monkeypatch.setattr(agent, "SILENCE_S", 0)

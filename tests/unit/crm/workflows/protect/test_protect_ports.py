@@ -53,7 +53,7 @@ def test_a_command_that_names_the_address_has_to_pass_on_another_node():
 def test_any_other_command_runs_only_on_the_node_of_the_service_and_proves_no_port(command):
     report = proof([(IP, 67)], checks=(command,))
     assert (report.proof, report.done) == ("untested", (f"n1 passes the check `{command}`.",))
-    assert f"names {IP}:" in report.remaining[0]
+    assert f"and that names {IP}," in report.unproven[0]
 
 
 def test_a_control_port_on_localhost_is_neither_asked_nor_a_proof():
