@@ -15,8 +15,8 @@ class Loss(StrEnum):
     """What a crash can lose, in the words of the page's table."""
 
     NOTHING = "nothing"
-    NEWEST = "the newest"
-    STORE = "the store"
+    NEWEST = "the newest files"
+    STORE = "the embedded database"
 
 
 class When(StrEnum):
