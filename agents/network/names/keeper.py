@@ -44,9 +44,8 @@ class Keeper:
     def round(self) -> Verdict:
         """Update the name if that is due, and return what its servers say."""
         servers, problem = self._servers(), ""
-        if self._settings.command and self.rules.is_update_due(
-            self._clock.steady_s()
-        ):  # It must not wait for a dead resolver.
+        # A command must not wait for a dead resolver.
+        if self._settings.command and self.rules.is_update_due(self._clock.steady_s()):
             self.rules.on_update(run_command(self._settings, self._wanted), self._clock.steady_s())
         try:
             self._zone = servers.find_zone()
