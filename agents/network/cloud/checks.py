@@ -28,7 +28,6 @@ HOUR_S: Final = 3600
 _REMEDIES: Final = {
     Trouble.UNREACHABLE: ("check the node's way to the API, and the provider's status page", ""),
     Trouble.THROTTLED: ("find the other programs that use the account", ""),
-    Trouble.DENIED: ("give the cluster a credential that works", "crm fencing setup"),
     Trouble.NOT_FOUND: ("create it at the provider, or give the service another address", ""),
 }
 
@@ -36,11 +35,18 @@ MayRepair = Callable[[str, Collection[str]], bool]
 """Returns whether this node may take the address of a resource now. It also gets the resources that move with it."""
 
 
-def describe_fault(error: AccountError | ProviderError, ip: str) -> HostProblem:
+def _advise(error: ProviderError, cluster: Cluster) -> tuple[str, str]:
+    """Return the remedy and its command."""
+    if error.trouble is Trouble.DENIED:
+        return "give the cluster a credential that works", cluster.advise_setup()
+    return _REMEDIES.get(error.trouble, ("", ""))
+
+
+def describe_fault(error: AccountError | ProviderError, ip: str, cluster: Cluster) -> HostProblem:
     """Return the obstacle for a fault. It has no item if it concerns all addresses."""
     if isinstance(error, AccountError):
         return HostProblem(Unmet.PROVIDER_UNUSABLE, str(error), "to repair that", error.command)
-    remedy, command = _REMEDIES.get(error.trouble, ("", ""))
+    remedy, command = _advise(error, cluster)
     item = ip if error.trouble in (Trouble.NOT_FOUND, Trouble.REFUSED) else ""
     return HostProblem(Unmet.PROVIDER_UNUSABLE, str(error), remedy, command, item=item)
 
@@ -62,14 +68,14 @@ class Round:
             # A restart of the daemon may have lost what a restart in place needs now.
             if is_active and (started := machine.read_started(ip)) and self._may_repair(check.subject, ()):
                 self._cluster.remember(ip, started.form)
-            return Result([describe_fault(error, ip)])
+            return Result([describe_fault(error, ip, self._cluster)])
         try:
             address = addresses.need_movable(found.get(ip), ip)
         except ProviderError as error:
             machine.note_outage(ip)
             self._cluster.forget(ip)
             lost = [_misrouted(ip, f"{access.title} no longer has {ip}", *_REMEDIES[Trouble.NOT_FOUND])]
-            return Result([describe_fault(error, ip), *(lost if is_active and ip not in found else ())])
+            return Result([describe_fault(error, ip, self._cluster), *(lost if is_active and ip not in found else ())])
         self._end_outage(check.subject, ip)
         if address.holders == (access.server_id,):
             if is_active and self._cluster.recall(ip) != form_of(address) and self._may_repair(check.subject, ()):
@@ -118,9 +124,7 @@ class Round:
             with machine.taking_turns(patience):
                 address = addresses.assign(cloud, ip, access.server_id, patience, may_change)
         except ProviderError as error:
-            return [
-                _misrouted(ip, f"{cause}. The repair has failed, because {error}", *_REMEDIES.get(error.trouble, ()))
-            ]
+            return [_misrouted(ip, f"{cause}. The repair has failed, because {error}", *_advise(error, self._cluster))]
         if address.holders != (access.server_id,):
             return [waits]
         self._cluster.remember(ip, form_of(address))

@@ -79,14 +79,18 @@ class Cluster:
     def has_account(self) -> bool:
         return bool(self._devices)
 
+    def advise_setup(self) -> str:
+        """Return the command that gives the account a new credential."""
+        provider = _parameters(self._devices[0]).get("provider") if self._devices else None
+        return "crm fencing setup" + (f" {provider} --password-file FILE" if provider in table.PROVIDERS else "")
+
     def read_access(self) -> Access:
         """Return the account with its credential. Raise AccountError."""
         if not self._devices:
             raise AccountError("the cluster has no account at a provider", "crm fencing setup")
         device = self._devices[0]
         given, name = _parameters(device), device.get("id", "")
-        again = f"crm fencing setup {given['provider']}" if given.get("provider") in table.PROVIDERS else ""
-        again = f"{again} --password-file FILE" if again else "crm fencing setup"
+        again = self.advise_setup()
         try:
             given |= {key: self._read_secret(name, key) for key, value in given.items() if value == STASHED}
             account, servers = table.read_account(given), table.read_servers(given.get("servers", ""))

@@ -62,7 +62,7 @@ def _inspect(ip: str, cluster: Cluster) -> Offer | None:
         address = addresses.need_movable(address, ip)
     except (AccountError, ProviderError) as error:
         # The checks report that about a configured address. It must not prevent other changes of its service.
-        return Offer("the provider", () if is_configured else (describe_fault(error, ip),))
+        return Offer("the provider", () if is_configured else (describe_fault(error, ip, cluster),))
     nodes = [node for node in map(access.node_of, address.holders) if node]
     strangers = [f"the server {each} at {access.title}" for each in address.holders if not access.node_of(each)]
     obstacles = () if is_configured else tuple(_obstacles(address, cluster))

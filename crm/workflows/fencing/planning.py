@@ -42,10 +42,12 @@ def plan(target: Target, request: Request, *, retry: bool = False) -> Plan:
     """Return the plan. Raise NotPossible with all problems. `retry`: accept a device that has failed its last test."""
     cib, way = read(target), request.way
     request = replace(request, places={spelled_in(cib, name): place for name, place in request.places.items()})
+    present = read_configuration(cib, {}, int(time.time()))
+    if renewal := rented.plan_renewal(target, request, present):
+        return renewal
     site = survey.look(target, request.places if way.uses_watchdogs else {})
     if problems := [*_of_request(site, request), *site.obstacles(way)]:
         raise NotPossible(NOT_YET, problems)
-    present = read_configuration(cib, {}, int(time.time()))
     taken = {each.get("id", "") for each in cib.iterfind("configuration//*[@id]")}
     if way.has_devices:
         found = devices.plan(target, site, request, present, taken, retry=retry)

@@ -7,7 +7,7 @@ nodes' secrets, and is never a part of the configuration.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -21,7 +21,7 @@ from crm.core.fencing.configuration import FenceConfiguration
 from crm.workflows.driver.plan import Action, Run
 from crm.workflows.fencing import watchdogs
 from crm.workflows.fencing.plan import HEAD_START_S, Plan, Statement, Trial, device, free_id, step
-from crm.workflows.fencing.survey import EXCLUSIVE, NOT_YET, Site
+from crm.workflows.fencing.survey import EXCLUSIVE, NOT_YET, Site, attendance
 from crm.workflows.fencing.ways import NotPossible, Request
 from fencing.cloud.switch import LEASE_S
 from fencing.devices import Device
@@ -39,17 +39,10 @@ _CHOSEN: Final = ("pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "pcmk_ho
 def plan(target: Target, site: Site, request: Request, present: FenceConfiguration, taken: Collection[str]) -> Plan:
     """Ask the provider from each node. `taken`: the ids of the configuration."""
     provider = PROVIDERS[request.way.name]
-    own = next((each for each in present.devices if each.agent.type == FENCE_AGENT), None)
-    if problems := list(_of_request(request, own)):
-        raise NotPossible(NOT_YET, problems)
+    own = _own_device(present)
     kept, stored = dict(own.parameters) if own else {}, _stored_credential(target, own, request)
-    try:
-        credential = read_credential(provider.name, request.password) if request.password else stored
-        wanted = {**kept, "provider": provider.name, **request.options, SECRET: credential}
-        table.read_account(wanted)
-    except ValueError as error:
-        raise NotPossible(NOT_YET, [str(error), f"for example:  {usage(provider)}"]) from None
-    servers = _find_servers(target, site, request, wanted)
+    wanted = _parameters(request, own, stored)
+    credential, servers = wanted[SECRET], _find_servers(target, site.machines, request, wanted)
     wanted = {
         **(_first_settings(site, provider) if own is None else {}),
         **wanted,
@@ -65,11 +58,53 @@ def plan(target: Target, site: Site, request: Request, present: FenceConfigurati
     deadtime_s = request.deadtime_s or (0 if own else provider.deadtime_s)
     steps, warnings = _plan_deadtime(target, site, deadtime_s, exactly=bool(request.deadtime_s))
     steps += _plan_tie_breaker(site)
-    if statements or credential != stored:  # A new node needs the secret, too.
+    # A new node needs the secret, too. And one that was absent may still have the last one.
+    if statements or credential != stored or _fails_somewhere(target, identity):
         steps.append(_store_credential(identity, credential, is_new=own is None))
     trials = tuple(Trial(node, FENCE_AGENT, {**wanted, "plug": node}) for node in servers)
     warnings += _limits(provider, present) if steps else ()
     return Plan(tuple(steps), trials, tuple(statements), tuple(warnings))
+
+
+def plan_renewal(target: Target, request: Request, present: FenceConfiguration) -> Plan | None:
+    """Return the plan that only replaces the credential while a node is absent. None: the request is another one.
+
+    The cluster may be waiting for just this, to fence that node. So the absence must be no obstacle.
+    """
+    own = _own_device(present)
+    if not (own and request.way.is_rented and request.password and own.parameters.get(SECRET) == secrets.MARK):
+        return None
+    if request.places or request.deadtime_s or not request.options.items() <= own.parameters.items():
+        return None
+    members, absent = attendance(target)
+    if not absent:
+        return None
+    wanted = _parameters(request, own, "")
+    _find_servers(target, members, request, wanted)
+    warning = f"the old credential stays on {', '.join(absent)}. When all nodes are online, type here:  cibsecret sync"
+    return Plan((_store_credential(own.id, wanted[SECRET], is_new=False, absent=absent),), warnings=(warning,))
+
+
+def _own_device(present: FenceConfiguration) -> Device | None:
+    return next((each for each in present.devices if each.agent.type == FENCE_AGENT), None)
+
+
+def _parameters(request: Request, own: Device | None, stored: str) -> dict[str, str]:
+    """Return the device's parameters with the request's account. `stored`: the present credential."""
+    provider = PROVIDERS[request.way.name]
+    if problems := list(_of_request(request, own)):
+        raise NotPossible(NOT_YET, problems)
+    try:
+        credential = read_credential(provider.name, request.password) if request.password else stored
+        wanted = {**(own.parameters if own else {}), "provider": provider.name, **request.options, SECRET: credential}
+        table.read_account(wanted)
+    except ValueError as error:
+        raise NotPossible(NOT_YET, [str(error), f"for example:  {usage(provider)}"]) from None
+    return wanted
+
+
+def _fails_somewhere(target: Target, device_id: str) -> bool:
+    return any(target.call("fencing.monitor")["devices"].get(device_id, {}).values())
 
 
 def usage(provider: Provider) -> str:
@@ -107,11 +142,13 @@ def _first_settings(site: Site, provider: Provider) -> dict[str, str]:
     return {**delay, "pcmk_reboot_timeout": limit, "pcmk_off_timeout": limit}
 
 
-def _find_servers(target: Target, site: Site, request: Request, parameters: Mapping[str, str]) -> dict[str, str]:
+def _find_servers(
+    target: Target, members: Iterable[str], request: Request, parameters: Mapping[str, str]
+) -> dict[str, str]:
     """Return the id of each node's server. Raise NotPossible with the problems of all nodes."""
     servers: dict[str, str] = {}
     problems: dict[str, list[str]] = {}
-    for node in site.machines:
+    for node in members:
         answer = target.call("fencing.probe", node=node, agent=FENCE_AGENT, parameters=parameters, action="describe")
         try:
             if not answer["ok"]:
@@ -171,11 +208,12 @@ def _plan_tie_breaker(site: Site) -> list[Action]:
     return [watchdogs.drop_ping_node(site, f"Let {judge} decide a split, because a ping node proves little here.")]
 
 
-def _store_credential(identity: str, credential: str, *, is_new: bool) -> Action:
-    text = "Store the credential on all nodes, as a secret outside of the configuration."
+def _store_credential(identity: str, credential: str, *, is_new: bool, absent: Collection[str] = ()) -> Action:
+    nodes = "the nodes that are online" if absent else "all nodes"
+    text = f"Store the credential on {nodes}, as a secret outside of the configuration."
 
     def store(run: Run) -> None:
-        if missing := secrets.hide(run.target, identity, SECRET, credential, cib=False):
+        if missing := sorted({*secrets.hide(run.target, identity, SECRET, credential, cib=False)} - {*absent}):
             raise NotPossible(f"the credential has not reached {', '.join(missing)}")
         run.tell(f"done: {text}")
 

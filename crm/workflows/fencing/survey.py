@@ -127,17 +127,22 @@ def _obstacles(way: Way, machine: Machine) -> Iterator[str]:
         yield "systemd does not run, so nothing would start vigil-sbd"
 
 
+def attendance(target: Target) -> tuple[list[str], list[str]]:
+    """Return the members and the absent nodes, in the order of their ids."""
+    names = [name for _, name in sorted(quorum.standing(quorum.messaging(target, "quorum"))[1].items())]
+    present = {each["name"] for each in target.call("membership")["members"]}
+    return [name for name in names if name in present], [name for name in names if name not in present]
+
+
 def look(target: Target, watchdogs: Mapping[str, str] | None = None) -> Site:
     """Ask all members. Raise NotPossible if one is absent: new fencing would switch it off at once, and untested."""
     status = target.call("status")
-    names = [name for _, name in sorted(quorum.standing(quorum.messaging(target, "quorum"))[1].items())]
-    present = {each["name"] for each in target.call("membership")["members"]}
+    names, absent = attendance(target)
     problems = [
         f"{name} is not online. Switch it on, also at its plug. If it has never joined:  crm cluster invite {name}"
-        for name in names
-        if name not in present
+        for name in absent
     ]
-    if len(names) < 2:
+    if len(names) + len(absent) < 2:
         problems.append("the cluster has only one node. Add another:  crm cluster invite NAME --address ADDRESS")
     machines = {}
     for name in () if problems else names:

@@ -85,3 +85,25 @@ def test_the_console_sets_the_fencing_up_and_keeps_the_credential_secret():
         press(page, "Set up without the test")
         expect(page.locator("#state")).to_contain_text("If n2 fails, its services start elsewhere")
         assert credential not in page.content() + site.lab.crm("n2", "configure", "show").stdout
+
+
+def test_a_new_credential_lets_the_cluster_fence_a_lost_node_and_reaches_it_later():
+    provider = ProviderName.HETZNER
+    with make_labs() as make:
+        lab = make(provider=provider, tie_breaker=TieBreaker.NONE)
+        lab.ask("provider-times", times={"power_off_s": 0.5, "power_on_s": 0.5})
+        given = [word for option in options(provider) for word in ("--option", option)]
+        set_up = ("--force", "fencing", "setup", provider, "--password-file", str(lab.lab.provider_credential))
+        lab.crm("n1", *set_up, *given, "--no-test")
+        lab.crm("n1", "resource", "secret", "fence-hetzner", "set", "password", "x" * 64)
+
+        at = lab.ask("crash", node="n2")["at"]
+        lab.wait(lambda: "UNCLEAN" in lab.crm("n1", "status", check=False).stdout, "n2 is not lost")
+        assert "n2 is not online" in lab.crm("n1", *set_up, "--deadtime", "3", check=False).stderr
+        assert lab.fenced_since(at) == []
+        assert "the old credential stays on n2" in lab.crm("n1", *set_up).stdout
+        lab.wait(lambda: lab.fenced_since(at) == ["n2"], "n2 was not fenced")
+
+        lab.wait_formed()
+        assert "Store the credential on all nodes" in lab.crm("n1", *set_up, "--no-test").stdout
+        assert lab.crm("n1", *set_up).stdout.startswith("unchanged")
