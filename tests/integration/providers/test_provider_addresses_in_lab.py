@@ -173,3 +173,8 @@ def test_clients_of_the_private_network_reach_postgresql_after_a_switchover(site
     site.sh(old, "crm --force --wait resource switchover db")
     assert site.place("db-ip") == site.other(old)
     assert site.sh(old, f"PGPASSWORD=SECRET psql -h {ip} -U app -Atc 'select pg_is_in_recovery()'") == "f"
+
+    site.ask("provider-fault", fault="refusing")
+    said = site.sh(old, "crm --force --wait resource switchover db", 1)
+    site.ask("provider-heal")
+    assert f"db-ip failed on {old}" in said and "cli-prefer-db" not in site.sh(old, "crm configure show")

@@ -29,7 +29,7 @@ from crm.admin.verbs.replicas.catching_up import Tell, at_rest
 from crm.admin.verbs.resources import find, find_node, state_in, state_of
 from crm.admin.verbs.target import read
 from crm.cib.dates import show_utc
-from crm.policy import needs
+from crm.policy import needs, service_parts
 from crm.policy.model import Bundle, Clone, ClusterState, Resource
 from crm.policy.replicas import copies, folders, records
 from crm.policy.replicas.records import Progress
@@ -235,6 +235,8 @@ def _unfinished(target: Target, switch: Switch, before: ClusterState) -> str:
         raise VerbError(
             errors.FAILED, f"{switch.resource} failed on {', '.join(failed)}. {_whereabouts(state, switch)}"
         )
+    if part := _failed_part(cib, state, before, switch):
+        raise VerbError(errors.FAILED, f"{part} failed on {switch.node}. {_whereabouts(state, switch)}")
     if not idle or not switch.is_done(state):
         return f"the cluster promotes {switch.resource} on {switch.node}."
     if lacking := "".join(catching_up.on_node(target, each, switch.resource) for each in switch.primaries):
@@ -248,6 +250,17 @@ def _failures(state: ClusterState, switch: Switch) -> set[tuple[str, int]]:
     """Return node and fail count for the nodes that take part."""
     counts = (each for leaf in find(state, switch.resource).leaves() for each in leaf.fail_counts.items())
     return {(node.name, count) for node, count in counts if node.name in (switch.node, *switch.primaries)}
+
+
+def _failed_part(cib: _Element, state: ClusterState, before: ClusterState, switch: Switch) -> str:
+    """Return the database's address if it has failed on the new primary. That brings the old primary back."""
+
+    def count(at: ClusterState, name: str) -> int:
+        leaves = at.by_id[name].leaves() if name in at.by_id else ()
+        return sum(leaf.fail_counts.get(find_node(at, switch.node), 0) for leaf in leaves)
+
+    parts = (part for part, service in service_parts.owners(cib).items() if service == switch.resource)
+    return next((part for part in parts if count(state, part) > count(before, part)), "")
 
 
 def _whereabouts(state: ClusterState, switch: Switch) -> str:
