@@ -41,6 +41,11 @@ class Sight:
             if any(records.get(kind, frozenset()) != wanted[kind] for kind in wanted)
         }
 
+    def beside(self, wanted: Records) -> list[str]:
+        """Return the addresses of a type that no node has. No update changes them, so they do not follow."""
+        others = (found for records in self.answers.values() for kind, found in records.items() if kind not in wanted)
+        return sorted({each for found in others for each in found})
+
 
 class Rules:
     """The state of one keeper. Its first update is due at once."""
@@ -84,7 +89,10 @@ class Rules:
         sight, failure = self._sight, f"the update has failed: {self._failure}" * bool(self._failure)
         silent = f"no answer from {_listed(sight.silent)}" * bool(sight.silent)
         wrong = [f"{each} says {_listed(said) or 'nothing'}" for each, said in sight.against(self._wanted).items()]
-        if wrong:
+        if fixed := sight.beside(self._wanted):
+            wrong.append(f"the name also has {_listed(fixed)}, which does not follow. Delete that record")
+            standing = Standing.WRONG
+        elif wrong:
             is_young = self._wrong_since_s is not None and now_s - self._wrong_since_s < SPREAD_S
             standing = Standing.MOVING if is_young and not failure else Standing.WRONG
         elif not sight.answers:

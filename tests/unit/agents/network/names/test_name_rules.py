@@ -60,3 +60,9 @@ def test_a_command_gets_values_as_text_and_its_error_hides_the_key() -> None:
     said = run_command(Settings("a.b", {}, command=command, key="$(exit) token"), HERE)
     assert said == "the command says: a.b 30 192.0.2.1 [] ******"
     assert run_command(Settings("a.b", {}, command="true"), HERE) == ""
+
+
+def test_a_record_of_another_type_is_wrong_at_once_and_causes_no_updates():
+    sight = Sight({"ns1": {**HERE, "AAAA": frozenset(("2001:db8::2",))}})
+    assert run(sight, "", 1000) == ([0], [Standing.WRONG])
+    assert run(Sight({"ns1": {**HERE, "AAAA": frozenset()}}), "", 1000) == ([0], [Standing.CONFIRMED])
