@@ -2,7 +2,8 @@
 
 Fence devices need most care. A device has its own name for a node, which does not change: the plug `n2` of a power
 switch stays `n2`. So `pcmk_host_map` maps the new name to the plug afterwards. This also applies to devices that list
-their plugs themselves. Poison pills are the exception: a node reads the mailbox that has its present name.
+their plugs themselves. Poison pills are an exception: a node reads the mailbox that has its present name. So are
+Vigil's own agents that have a table of nodes: the name changes in that table.
 
 The effective parameters of a device count, including those of a template. A changed value becomes the device's
 own value, which takes precedence, so that other devices keep theirs.
@@ -18,6 +19,8 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
+from agents.common.known_agents import DNS_NAME
+from agents.providers.table import FENCE_AGENT
 from crm.admin.verbs.nodes import node_in
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import edit
@@ -35,6 +38,8 @@ if TYPE_CHECKING:
 LIST, MAP, CHECK, DELAY = "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "pcmk_delay_base"
 _PLUG: Final = ("port", "plug", "nodename")
 """Parameters that name the plug, for devices that switch only one node."""
+_TABLES: Final = {FENCE_AGENT: ("servers", ":"), DNS_NAME.type: ("addresses", "=")}
+"""For each agent, the parameter with one word for each node, and the sign after the node's name."""
 
 
 def rename(target: Target, old: str, new: str, devices: Mapping[str, str] | None = None) -> None:
@@ -49,13 +54,16 @@ def rename(target: Target, old: str, new: str, devices: Mapping[str, str] | None
         for element in cib.iterfind("configuration//*"):
             _rename_reference(element, old, new)
         state = state_in(cib)
-        for device in [each for each in state.all_resources if isinstance(each, Primitive)]:
-            if device.standard != "stonith":
+        for rsc in [each for each in state.all_resources if isinstance(each, Primitive)]:
+            if rsc.standard != "stonith" and rsc.type not in _TABLES:
                 continue
-            identity = device.config_id or device.id
-            before = dict(state.operations.parameters(device, None))
-            plug = new if device.type in sbd.AGENTS else old
-            for name, value in _plug_parameters(before, old, new, able.get(identity, ""), plug).items():
+            identity = rsc.config_id or rsc.id
+            before = dict(state.operations.parameters(rsc, None))
+            changed = _table_parameters(rsc.type, before, old, new)
+            if rsc.standard == "stonith":
+                plug = new if rsc.type in (*sbd.AGENTS, *_TABLES) else old
+                changed |= _plug_parameters(before, old, new, able.get(identity, ""), plug)
+            for name, value in changed.items():
                 _put(cib, identity, name, value)
 
     edit(target, action)
@@ -102,6 +110,17 @@ def _rename_reference(element: _Element, old: str, new: str) -> None:
     if element.tag == "expression" and element.get("attribute") == "#uname" and element.get("value"):
         words = element.get("value", "").split(",")
         element.set("value", ",".join(new if _same(old, word.strip()) else word for word in words))
+
+
+def _table_parameters(agent: str, before: Mapping[str, str], old: str, new: str) -> dict[str, str]:
+    """Return the agent's table of nodes with the new name, if it has the old one."""
+    if agent not in _TABLES:
+        return {}
+    name, sign = _TABLES[agent]
+    rows = [word.partition(sign) for word in before.get(name, "").split()]
+    if not any(_same(old, node) for node, _, _ in rows):
+        return {}
+    return {name: " ".join(f"{new if _same(old, node) else node}{own}{value}" for node, own, value in rows)}
 
 
 def _plug_parameters(before: Mapping[str, str], old: str, new: str, check: str, own: str) -> dict[str, str]:

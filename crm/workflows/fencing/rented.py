@@ -45,7 +45,7 @@ def plan(target: Target, site: Site, request: Request, present: FenceConfigurati
     credential, servers = wanted[SECRET], _find_servers(target, site.machines, request, wanted)
     wanted = {
         **(_first_settings(site, provider) if own is None else {}),
-        **wanted,
+        **{name: value for name, value in wanted.items() if name not in _CHOSEN},
         "servers": table.format_servers(servers),
         "pcmk_host_list": " ".join(servers),
     }

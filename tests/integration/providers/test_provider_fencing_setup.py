@@ -107,3 +107,7 @@ def test_a_new_credential_lets_the_cluster_fence_a_lost_node_and_reaches_it_late
         lab.wait_formed()
         assert "Store the credential on all nodes" in lab.crm("n1", *set_up, "--no-test").stdout
         assert lab.crm("n1", *set_up).stdout.startswith("unchanged")
+
+        lab.crm("n1", "resource", "param", "fence-hetzner", "set", "pcmk_host_map", "n2:former")
+        lab.crm("n1", *set_up, "--no-test")
+        assert "pcmk_host_map" not in lab.crm("n1", "configure", "show").stdout

@@ -7,6 +7,7 @@ import re
 import pytest
 from lxml import etree
 
+from agents.providers.table import FENCE_AGENT
 from agents.types import AgentId
 from crm.admin.verbs import renaming, values
 from crm.admin.verbs.documents import DocumentTarget
@@ -125,3 +126,20 @@ def test_a_fencing_level_with_a_pattern_is_named() -> None:
     root = xml.parse(CIB.format(pairs="").replace('target="n2"', 'target-pattern="^n[12]$"'))
     assert "fencing-level f: target-pattern" in list(renaming.left_over(root, "n2"))
     assert "fencing-level f: target-pattern" not in list(renaming.left_over(root, "web"))
+
+
+def test_the_tables_of_servers_and_of_dns_addresses_get_the_new_name():
+    root = xml.parse(
+        CIB.format(
+            pairs='<nvpair id="a" name="servers" value="n1:11 N2:i-n2"/><nvpair id="b" name="pcmk_host_list" value="n1 n2"/>'
+        )
+        .replace("fence_x", FENCE_AGENT)
+        .replace("Dummy", "DNSName")
+        .replace('"node_list" value="n1 n2"', '"addresses" value="n2=192.0.2.2,2001:db8::2 n22=192.0.2.22"')
+    )
+    renaming.rename(DocumentTarget(root, check=False), "n2", "m2", {"power": "static-list"})
+    assert {each.get("name"): each.get("value") for each in root.iterfind("configuration/resources//nvpair")} == {
+        "servers": "n1:11 m2:i-n2",
+        "pcmk_host_list": "n1 m2",
+        "addresses": "m2=192.0.2.2,2001:db8::2 n22=192.0.2.22",
+    }
