@@ -23,6 +23,7 @@ def need_movable(address: Movable | None, ip: str) -> Movable:
         raise ProviderError(Trouble.NOT_FOUND, f"{ip} is none of the addresses that it can give to this server")
     if address.displaces:
         text = f"a server can have one Elastic IP, and {ip} would replace {address.displaces}"
+        text += ". If no service needs that address any more, disassociate it in the provider's console"
         raise ProviderError(Trouble.REFUSED, text)
     return address
 

@@ -17,15 +17,16 @@ from agents.common.known_agents import CLOUD_ADDRESS
 from agents.common.net import routed
 from agents.network.cloud import machine
 from agents.network.cloud.checks import describe_fault
-from agents.network.cloud.cluster import TRANSLATED, AccountError, Cluster
+from agents.network.cloud.cluster import TRANSLATED, Access, AccountError, Cluster
 from agents.providers import addresses
-from agents.providers.model import Movable, Patience, ProviderError
+from agents.providers.model import Cloud, Movable, Patience, ProviderError
 from agents.providers.table import PROVIDERS
 from agents.runner.host import StepError
 
 FLOATING_PREFIX: Final = 64
 PATIENCE_S: Final = 2
 """Time in which a failed request is repeated. A person waits."""
+_EXPECTED: Final = "expected a floating or Elastic IP of the provider, or an unused address of its private network"
 
 
 class Offer(NamedTuple):
@@ -56,9 +57,10 @@ def _inspect(ip: str, cluster: Cluster) -> Offer | None:
         return None
     try:
         access = cluster.read_access()
-        address = addresses.find(access.connect(), ip, access.server_id, Patience(PATIENCE_S))
+        cloud = access.connect()
+        address = addresses.find(cloud, ip, access.server_id, Patience(PATIENCE_S))
         if address is None and not is_configured:
-            return None
+            return _refuse_if_private(ip, cloud, access)
         address = addresses.need_movable(address, ip)
     except (AccountError, ProviderError) as error:
         # The checks report that about a configured address. It must not prevent other changes of its service.
@@ -67,6 +69,17 @@ def _inspect(ip: str, cluster: Cluster) -> Offer | None:
     strangers = [f"the server {each} at {access.title}" for each in address.holders if not access.node_of(each)]
     obstacles = () if is_configured else tuple(_obstacles(address, cluster))
     return Offer(access.title, obstacles, address.public, address.translated, " and ".join(nodes), ", ".join(strangers))
+
+
+def _refuse_if_private(ip: str, cloud: Cloud, access: Access) -> Offer | None:
+    """Refuse an address that the provider cannot move, if it is in the provider's network, which ignores ARP."""
+    way = routed.find_way(ip)
+    if not (way.network and way.own):
+        return None
+    if way.own not in Patience(PATIENCE_S).repeat(lambda: cloud.read_server(access.server_id)).addresses:
+        return None
+    cause = f"{ip} is reserved or in use in the network {way.network}, so {access.title} cannot move it"
+    return Offer(access.title, (HostProblem(Unmet.BAD_SETTING, cause, _EXPECTED),))
 
 
 def _obstacles(address: Movable, cluster: Cluster) -> Iterator[HostProblem]:
@@ -98,6 +111,6 @@ def advise() -> str:
     except ApiError:
         has_account = False
     if has_account:
-        return "expected a floating or Elastic IP of the provider, or an unused address of its private network"
+        return _EXPECTED
     commands = "  or  ".join(f"crm fencing setup {name} --password-file FILE" for name in PROVIDERS)
     return f"expected an address in one of them. For an address that your provider moves, first type:  {commands}"

@@ -4,6 +4,7 @@ import pytest
 
 from agents.checks.check import Check, Topic
 from agents.checks.problem import Unmet
+from agents.common.net import routed
 from agents.network.cloud import checks, inspection
 from crm.shell.lab.provider.faults import Fault
 from tests.mock_provider import PRIVATE_IP, PUBLIC_IP, SECOND_PUBLIC_IP
@@ -102,3 +103,12 @@ def test_without_an_answer_a_new_address_is_refused_and_a_configured_one_keeps_i
 def test_a_floating_network_serves_one_service(site, ip, words):
     site.configured = {"a": ("CloudAddress", "2001:db8:ffff::1")}
     assert words in inspection.inspect(ip, site.on("n1")).obstacles[0].cause
+
+
+def test_an_address_of_the_providers_network_that_it_cannot_move_is_refused(site, monkeypatch):
+    access = site.on("n1").read_access()
+    own = next(each for each in access.connect().read_server(access.server_id).addresses if each.startswith("10."))
+    monkeypatch.setattr(routed, "find_way", lambda ip: routed.Way("eth1", "10.77.0.0/24", own))
+    assert "cannot move it" in inspection.inspect(own, site.on("n1")).obstacles[0].cause
+    monkeypatch.setattr(routed, "find_way", lambda ip: routed.Way("wg0", "10.9.0.0/24", "10.9.0.1"))
+    assert inspection.inspect("10.9.0.100", site.on("n1")) is None
