@@ -15,7 +15,7 @@ from agents.checks import node_comparison
 from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
 from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_apart
 from agents.common.foreign_text import command_line
-from agents.common.known_agents import FOLDERS, VOLUME
+from agents.common.known_agents import CLOUD_ADDRESS, FOLDERS, VOLUME
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy import service_parts
@@ -177,6 +177,9 @@ class Results:
         return command_line(
             ("crm", "protect", service, *(["--as-proposed"] if by_proposal else ["--folder", path, *source]))
         )
+
+    def is_moved_by_provider(self, name: str) -> bool:
+        return any(each.type == CLOUD_ADDRESS.type for each in self._instances.get(name, ()))
 
     def _accepted(self, name: str) -> list[str]:
         return names_in(self._instances[name][0].meta.get("accepted-conditions", "")) if name else []

@@ -34,7 +34,7 @@ def read(results: Results, others: Sequence[Finding] = ()) -> list[Finding]:
         elif found.obstacle.code is Unmet.PROVIDER_UNUSABLE:
             providers.setdefault((found.check.node, found.obstacle.item), []).append(found)
         elif found.check.subject:
-            findings.append(_accepted(of_resource(found), [found]))
+            findings.append(_accepted(_with_provider(results, found, of_resource(found)), [found]))
         elif found.check.kind == Topic.HOLDER:
             node, hint = found.check.node, _remedy(found.obstacle)
             text = _aged(f"On {node}, {found.obstacle.cause}", found.check)
@@ -126,6 +126,17 @@ def _of_disk(results: Results, alike: Sequence[Found]) -> Finding:
         condition=obstacle.item,
         item=obstacle.path,
     )
+
+
+def _with_provider(results: Results, found: Found, finding: Finding) -> Finding:
+    """Name the provider as a cause of silence. Its assignment is read less often than a client asks."""
+    if found.obstacle.code is not Unmet.NO_ANSWER or not results.is_moved_by_provider(found.check.subject):
+        return finding
+    text = (
+        "If the provider routes the address elsewhere, the next check of the assignment repairs that. "
+        f"Otherwise check the firewalls of the provider and of {found.obstacle.about}, and where the service listens"
+    )
+    return replace(finding, remedy=Step(text, "ss -ltnp"))
 
 
 def _of_provider(results: Results, alike: Sequence[Found]) -> Finding:

@@ -126,3 +126,13 @@ def test_nothing_is_repaired_in_maintenance():
     cib = cluster(TWO)
     cib.find(".//nvpair[@name='fencing-enabled']").attrib.update({"name": "maintenance-mode", "value": "true"})
     assert not ask(cib)
+
+
+def test_a_silent_address_of_a_provider_is_not_blamed_on_the_firewall_alone():
+    cib, board, rounds = cluster(TWO), MemberResults(), CheckSchedule()
+    rounds.use((each for each in checks_of(cib, "n2") if each.key == (Topic.CLIENT, "a")), 300_000, 0)
+    silent = HostProblem(Unmet.NO_ANSWER, "port 80: no answer", about="n1", item="80")
+    rounds.on_result(rounds.entries[Topic.CLIENT, "a"], Result([silent]), 0)
+    board.post("n2", json.loads(json.dumps(rows_of(rounds, 0))), 0)
+    (found,) = faults(cib, overview(cib) | {"conditions": board.described(0)})
+    assert found.code == "service-unreachable" and "the provider routes the address elsewhere" in str(found.remedy)
