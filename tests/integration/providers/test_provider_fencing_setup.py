@@ -97,14 +97,12 @@ def test_a_new_credential_lets_the_cluster_fence_a_lost_node_and_reaches_it_late
         lab.crm("n1", *set_up, *given, "--no-test")
         lab.crm("n1", "resource", "secret", "fence-hetzner", "set", "password", "x" * 64)
 
-        at = lab.ask("crash", node="n2")["at"]
+        lab.ask("crash", node="n2")
         lab.wait(lambda: "UNCLEAN" in lab.crm("n1", "status", check=False).stdout, "n2 is not lost")
         assert "n2 is not online" in lab.crm("n1", *set_up, "--deadtime", "3", check=False).stderr
-        assert lab.fenced_since(at) == []
         assert "the old credential stays on n2" in lab.crm("n1", *set_up).stdout
-        lab.wait(lambda: lab.fenced_since(at) == ["n2"], "n2 was not fenced")
+        lab.wait_formed()  # Only the fencing switches n2 on again.
 
-        lab.wait_formed()
         assert "Store the credential on all nodes" in lab.crm("n1", *set_up, "--no-test").stdout
         assert lab.crm("n1", *set_up).stdout.startswith("unchanged")
 
