@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist deb clean
+.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -165,6 +165,9 @@ check: setup ## format, lint, layers and types
 format: setup ## repair what ruff can repair
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
+
+install: ## as root: build the package for this system, leave it in dist/, and install it
+	@install/this-system
 
 dist: ## the self-contained packages; ARCH=amd64 and FORMATS=deb choose among them
 	PYTHON=$(PYTHON) install/dist

@@ -1,11 +1,13 @@
-"""Completes PARTS.tsv, the list of a tree's parts with their licences:  parts.py FOLDER x86_64|aarch64
+"""Completes PARTS.tsv, the list of a tree's parts with their licences:  parts.py FOLDER
 
 It fails if constraints.txt does not pin a library, or if a library names no licence.
+CROSS_COMPILE has the prefix of the gcc that has built the tree.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -37,10 +39,11 @@ def library(wheel: dict[str, Any], constraints: str) -> tuple[str, ...]:
     return about["name"], about["version"], licence, "PyPI", wheel["download_info"]["archive_info"]["hashes"]["sha256"]
 
 
-def glibc(machine: str) -> tuple[str, ...]:
+def glibc() -> tuple[str, ...]:
     """Return the row for the C library that is linked into Vigil's compiled programs."""
     source = "#include <features.h>\n__GLIBC__ __GLIBC_MINOR__\n"
-    numbers = subprocess.check_output([f"{machine}-linux-gnu-gcc", "-E", "-P", "-"], input=source, text=True).split()
+    compiler = os.environ["CROSS_COMPILE"] + "gcc"
+    numbers = subprocess.check_output([compiler, "-E", "-P", "-"], input=source, text=True).split()
     return "glibc", ".".join(numbers[-2:]), "LGPL-2.1-or-later", "the build machine", "-"
 
 
@@ -55,17 +58,18 @@ def of_the_site(licences: Path) -> Iterator[tuple[str, ...]]:
         yield name, found.version, licence, "PyPI", "-"
 
 
-def complete(folder: Path, machine: str) -> None:
+def complete(folder: Path) -> None:
     report, parts = folder / "wheels.json", folder / "PARTS.tsv"
     constraints = Path("constraints.txt").read_text(encoding="utf-8")
     rows = [library(wheel, constraints) for wheel in json.loads(report.read_bytes())["install"]]
     rows += of_the_site(folder / "licences")
     report.unlink()
-    lines = [*parts.read_text(encoding="utf-8").splitlines(), *map("\t".join, (*rows, glibc(machine)))]
+    lines = [*parts.read_text(encoding="utf-8").splitlines(), *map("\t".join, (*rows, glibc()))]
     parts.write_text(HEAD + "\n".join(sorted(lines, key=str.lower)) + "\n", encoding="utf-8")
     (folder / "licences/glibc").mkdir()
-    shutil.copy("/usr/share/common-licenses/LGPL-2.1", folder / "licences/glibc")
+    # The build also runs on systems without Debian's /usr/share/common-licenses.
+    shutil.copy(Path(__file__).with_name("glibc-licence.txt"), folder / "licences/glibc/LGPL-2.1")
 
 
 if __name__ == "__main__":
-    complete(Path(sys.argv[1]), sys.argv[2])
+    complete(Path(sys.argv[1]))

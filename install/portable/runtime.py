@@ -1,10 +1,14 @@
-"""Makes a Python for /usr/lib/vigil from the files of python.lock:  runtime.py CACHE x86_64|aarch64 FOLDER"""
+"""Makes a Python for /usr/lib/vigil from the files of python.lock:  runtime.py CACHE x86_64|aarch64 FOLDER
+
+CROSS_COMPILE has the prefix of the strip for that processor.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -97,7 +101,7 @@ def build(cache: Path, machine: str, folder: Path) -> None:
             extract(fetched(name, digest, cache), Path(unpacked))
             add(Path(unpacked), digest, folder)
     programs = [file for file in (*folder.glob("bin/*"), *folder.rglob("*.so*")) if not file.is_symlink()]
-    subprocess.run([f"{machine}-linux-gnu-strip", "--strip-unneeded", *programs], check=True)
+    subprocess.run([os.environ["CROSS_COMPILE"] + "strip", "--strip-unneeded", *programs], check=True)
     rename_libraries(folder, programs)
     for name, target in {**OF_THE_SYSTEM, "bin/python": "python3"}.items():
         (folder / name).parent.mkdir(exist_ok=True)

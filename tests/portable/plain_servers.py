@@ -42,11 +42,18 @@ def slowly(server: Server, line: str) -> None:
     subprocess.run(server.command(*PLAIN_SHELL, line), check=True, stdin=subprocess.DEVNULL)
 
 
+def online(server: Server, line: str) -> str:
+    """Run a line that downloads, and return its output. The lab has no way out, so it uses the host's network."""
+    command = ["nsenter", "--target", str(server.pid), "--mount", "--pid", "--uts", *PLAIN_SHELL, line]
+    ran = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+    assert ran.returncode == 0, f"{line}: {ran.stdout[-3000:]}{ran.stderr[-3000:]}"
+    return ran.stdout
+
+
 def apt(server: Server, words: str) -> None:
-    """Run apt-get on a server. The lab has no way to Debian's mirror, so the download uses the host's network."""
+    """Run apt-get on a server. Only the download uses the host's network."""
     command = f"apt-get -qq --no-install-recommends -o Acquire::Languages=none {words}"
-    download = f"apt-get -qq -o Acquire::Languages=none update; {command} --download-only"
-    subprocess.run(["nsenter", "--target", str(server.pid), "--mount", "--pid", *PLAIN_SHELL, download], check=True)
+    online(server, f"apt-get -qq -o Acquire::Languages=none update; {command} --download-only")
     slowly(server, command)
 
 

@@ -37,17 +37,21 @@ PLUGS = {"alpha": "10.0.0.11", "beta": "10.0.0.12"}
 FOREIGN = ("/usr/sbin/crm_mon", "/usr/sbin/cibadmin")
 
 
-def told(step: int | str) -> list[str]:
-    """Return the commands of a section, without comments.
-
-    The servers have no mirror. So dpkg installs our package, and the fixture `network` provides what apt would add.
-    """
+def written(step: int | str) -> list[str]:
+    """Return the commands of a section, without comments."""
     title = step if isinstance(step, str) else rf"{step}\. "
     section = re.search(rf"^## {title}.*?(?=^## |\Z)", PAGES, re.MULTILINE | re.DOTALL)
     assert section, f"the pages have no section {title}"
-    lines = (line.split("  #")[0].strip() for line in re.findall(r"^    (\S.*)$", section[0], re.MULTILINE))
-    typed = (re.sub(r"^apt-get install -y \./(\S+).*", r"dpkg -i \1", line) for line in lines)
-    return [line for line in typed if not line.startswith("apt-get ")]
+    return [line.split("  #")[0].strip() for line in re.findall(r"^    (\S.*)$", section[0], re.MULTILINE)]
+
+
+def told(step: int | str) -> list[str]:
+    """Return the commands of a section for servers without a mirror.
+
+    dpkg installs our package, and the fixture `network` provides what apt would add. `make test-dist` has the build.
+    """
+    typed = (re.sub(r"^apt-get install -y \./(\S+).*", r"dpkg -i \1", line) for line in written(step))
+    return [line for line in typed if not line.startswith(("apt-get ", "make "))]
 
 
 @pytest.fixture(scope="module")
@@ -266,11 +270,14 @@ def test_a_node_that_cannot_start_leaves_nothing_behind(servers: dict[str, Serve
 def test_the_web_page_of_the_guide_survives_a_power_cut(
     servers: dict[str, Server], network: tuple[dict[str, Server], Router], tmp_path: Path
 ) -> None:
-    router = network[1]
-    alpha, beta = servers["alpha"], servers["beta"]
-    plugs = Plugs(tmp_path / "plugs", *PLUGS)
-    for server in (alpha, beta):
+    for server in servers.values():
         server.type("systemctl enable --now nginx")  # As its package does.
+    protect_and_cut_the_power(servers["alpha"], servers["beta"], network[1], tmp_path)
+
+
+def protect_and_cut_the_power(alpha: Server, beta: Server, router: Router, tmp_path: Path) -> None:
+    """Follow the steps 3 to 5, and expect the web page after each of the last two."""
+    plugs = Plugs(tmp_path / "plugs", *PLUGS)
 
     def power_of_beta(state: str, command: Future[str]) -> None:
         SystemdMachine.wait(lambda: plugs.journal[-1:] == [f"{state} beta"] or command.done(), f"not {state}")
