@@ -282,7 +282,7 @@ HEARTBEAT_MARIADB: Final = Row(
 REDIS: Final = Row(
     "redis",
     claims=(Claim(Kind.PORT, ("port",), "6379", unless=("config",)),),
-    units=("redis-server", "redis"),
+    units=("redis-server", "redis", "valkey-server", "valkey"),
     replication=Replication.MEASURED,
     wizard="redis",
     needs_notifications=True,
@@ -355,8 +355,15 @@ def row(agent_type: str) -> Row:
 
 def of_unit(unit: str) -> Row:
     """Return the first row of an agent that runs the same program as a unit, such as postgresql@15-main.service."""
-    name = unit.removesuffix(".service").partition("@")[0]
+    name, _ = split_version(unit.partition("@")[0])
     return next((each for each in ROWS.values() if name in each.units), UNKNOWN)
+
+
+def split_version(unit: str) -> tuple[str, str]:
+    """Return a unit's name as the rows have it, and its version. PostgreSQL's own RPMs have postgresql-17.service."""
+    name = unit.removesuffix(".service")
+    program, _, version = name.rpartition("-")
+    return (program, version) if program == "postgresql" and version.isdecimal() else (name, "")
 
 
 def replicating(*kinds: Replication) -> tuple[str, ...]:

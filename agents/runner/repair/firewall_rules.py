@@ -21,8 +21,14 @@ from agents.runner.process import run_process
 from agents.runner.repair.repair_context import RepairContext
 
 _LISTS: Final = (("nft", "--terse", "list", "ruleset"), ("iptables-save",))
-_ENTRANCE: Final = re.compile(r"(?:-A PREROUTING .*-j|chain PREROUTING \{[^}]*jump) (DOCKER|\w+-HOSTPORT-DNAT)\b")
-"""Without this jump, no client reaches the rules that publish a port."""
+_ENTRANCE: Final = re.compile(
+    r"(?:-A PREROUTING .*-j|chain (?:nat-)?PREROUTING \{[^}]*jump) "
+    r"(DOCKER|nat-prerouting-and-output|\w+-HOSTPORT-DNAT)\b"
+)
+"""Without this jump, no client reaches the rules that publish a port.
+
+The chains that begin with `nat-` are those of Docker 29 with `firewall-backend: nftables` (moby's `nftablesdoc`).
+"""
 LIST_MS: Final = 5000
 Marks = frozenset[tuple[str, str]]
 """Tables, each with an address, network or entrance that it names."""

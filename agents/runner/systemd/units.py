@@ -160,13 +160,13 @@ _CGROUPS: Final = (Path("/sys/fs/cgroup/systemd"), Path("/sys/fs/cgroup/unified"
 """Folders where systemd's control groups may be mounted: cgroup v1, hybrid, v2."""
 _SUFFIXES: Final = (".service", ".socket", ".target", ".timer", ".path", ".mount", ".automount", ".swap", ".slice")
 _CUT_OFF: Final = re.compile(
-    rb"connection (reset|refused|closed|terminated|timed out)|(not|peer|recipient) (dis)?connected|to connect to (the "
-    rb")?bus|receive a reply|broken pipe",
+    rb"connection (reset|refused|closed|terminated|timed out)|(not|peer|recipient) (dis)?connected"
+    rb"|to connect to (\w+ ){0,2}bus|receive a reply|broken pipe",
     re.IGNORECASE,
 )
 """Errors of systemctl after it lost its connection to systemd or the message bus.
 
-Each contains a blank, so that no unit's name matches.
+Newer versions call the bus "system scope bus". Each error contains a blank, so that no unit's name matches.
 """
 _UNIT_NOT_FOUND: Final = 5
 """Exit code of systemctl for a job with an unknown unit. systemctl uses the LSB numbers."""

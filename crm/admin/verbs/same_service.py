@@ -48,4 +48,4 @@ def _claims(agent: str, parameters: Mapping[str, str]) -> set[str]:
 
 
 def _names(agent: str) -> set[str]:
-    return {agent.removesuffix(".service"), *known_agents.row(agent).units}
+    return {agent.removesuffix(".service"), known_agents.split_version(agent)[0], *known_agents.row(agent).units}

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from agents.common import known_agents
-from agents.runner.systemd.units import unit_name
 from crm.cib import claims
 from crm.cib.settings import Reader
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
+
+_VERSION: Final = re.compile(r"/(?:pgsql|postgresql)[-/](\d+)\b")
 
 
 def hints(units: Collection[str], ip: str) -> Iterator[str]:
@@ -29,6 +31,10 @@ def replicated_already(cib: _Element, units: Collection[str]) -> Iterator[str]:
     settings = Reader(cib)
     for clone in filter(settings.is_promotable, cib.iterfind("configuration/resources/*")):
         for primitive in clone.iter("primitive"):
-            for unit in map(unit_name, claims.row_of(settings, primitive).units):
-                if unit in units:
+            # The paths among its parameters tell its version. The unit of another version has its own data.
+            versions = _VERSION.findall(" ".join(each.get("value", "") for each in primitive.iter("nvpair")))
+            for unit in sorted(units):
+                name, version = known_agents.split_version(unit)
+                is_other = version and versions and version not in versions
+                if name in claims.row_of(settings, primitive).units and not is_other:
                     yield f"{clone.get('id')} already runs the database of {unit}, with replication"

@@ -276,6 +276,11 @@ def test_a_container_may_be_paused_only_for_a_while():
     [
         ("*nat\n%s\n-A DOCKER -j DNAT --to-destination 10.88.0.2:80", "-A PREROUTING -m addrtype -j DOCKER"),
         ("table inet netavark {\nchain PREROUTING {\n%s\n}\ndnat to 10.88.0.2", "jump NETAVARK-HOSTPORT-DNAT"),
+        (
+            "table ip docker-bridges {\nchain nat-OUTPUT {\njump nat-prerouting-and-output\n}\n"
+            "chain nat-PREROUTING {\n%s\n}\nchain nat-prerouting-and-output {\ndnat to 10.88.0.2:80\n}",
+            "fib daddr type local counter jump nat-prerouting-and-output",
+        ),
     ],
 )
 def test_rules_that_no_packet_reaches_are_lost(table, jump):

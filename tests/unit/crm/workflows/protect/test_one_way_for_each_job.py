@@ -19,13 +19,34 @@ def test_an_older_wizard_works_and_names_the_newer_command(name):
 
 @pytest.mark.parametrize(
     ("unit", "wizard"),
-    [("postgresql@15-main", "postgresql"), ("mysql", "mariadb"), ("redis-server", "redis"), ("nginx", "")],
+    [
+        ("postgresql@15-main", "postgresql"),
+        ("mysql", "mariadb"),
+        ("redis-server", "redis"),
+        ("nginx", ""),
+        ("postgresql-17", "postgresql"),
+        ("valkey-server", "redis"),
+        ("valkey@shop", "redis"),
+        ("postgresql-exporter", ""),
+    ],
 )
 def test_protect_names_the_wizard_for_a_database(unit, wizard):
     hints = [each.rpartition(":  ")[2] for each in Nodes().protect(unit, IP).warnings if "crm script" in each]
     assert hints == ([f"crm script run {wizard} ip={IP}"] if wizard else [])
 
 
-def test_protect_refuses_the_unit_of_a_replicated_database():
+PGDG = "ocf:vigil:PostgreSQL params pgdata=/var/lib/pgsql/17/data"
+
+
+@pytest.mark.parametrize(
+    ("agent", "unit"),
+    [("ocf:vigil:MariaDB", "mariadb"), ("ocf:heartbeat:redis", "valkey-server"), (PGDG, "postgresql-17")],
+)
+def test_protect_refuses_the_unit_of_a_replicated_database(agent, unit):
     with pytest.raises(WizardError, match="copies already runs the database"):
-        Nodes("primitive db ocf:vigil:MariaDB\nclone copies db meta promotable=true").protect("mariadb")
+        Nodes(f"primitive db {agent}\nclone copies db meta promotable=true").protect(unit)
+
+
+@pytest.mark.parametrize("unit", ["postgresql-16", "postgresql@15-other"])
+def test_protect_takes_another_server_beside_a_replicated_database(unit):
+    assert unit in Nodes(f"primitive db {PGDG}\nclone copies db meta promotable=true").protect(unit).steps[0]
