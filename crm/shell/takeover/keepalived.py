@@ -42,7 +42,7 @@ from crm.shell.shell import Shell, wait_idle
 from crm.shell.takeover import closed_ports
 from crm.workflows.migration.importing import detect, texts
 from crm.workflows.migration.importing.keepalived_conf import parsed
-from crm.workflows.migration.importing.keepalived_vrrp import fingerprint
+from crm.workflows.migration.importing.keepalived_vrrp import fingerprint, signed_instances
 from crm.workflows.migration.importing.result import NotUnderstoodError
 from crm.workflows.migration.keepalived import agreement, dump, process, speakers
 from crm.workflows.migration.keepalived.agreement import Unit, Verdict
@@ -148,6 +148,11 @@ def _join(shell: Shell, made: _Import, node: str, conf: Path) -> None:
     if pids := process.strangers():
         doubts.append(f"{process.UNIT} has not started keepalived (process {pids[0]}), so it may be started again")
     running, unasked = _ask(agreement.units(made.cib, node))
+    if running and (signed := ", ".join(each.name for each in running.routers if each.signs)):
+        raise ShellError(
+            f"keepalived still runs {signed} with auth_hmac, so two nodes would be master; nothing was changed",
+            ("remove auth_hmac, and reload keepalived on all nodes:  crm help guide/keepalived",),
+        )
     _accept(shell, [*doubts, *unasked, *(agreement.unimported(made.cib, node, running) if running else ())])
     closed_ports.check(shell, joining.config)
     kept = {each: textfile.read(str(made.folder / each)) for each in (SITE, CHANGE_OVER)}
@@ -377,10 +382,15 @@ def _own_name(config: configuration.Config) -> str:
 
 
 def _differences(made: _Import, node: str, conf: Path) -> list[str]:
+    """Return the doubts about this node's keepalived.conf. Raise ShellError if its keepalived would ignore Vigil."""
     try:
-        found = fingerprint(parsed(texts.read(conf), detect.included, node, []))
+        root = parsed(texts.read(conf), detect.included, node, [])
     except NotUnderstoodError as error:
         return [str(error)]
+    # The file may have changed since the import, or an older Vigil has made the import.
+    if signed := signed_instances(root):
+        raise ShellError("this file allows no change node by node; nothing was changed", tuple(signed))
+    found = fingerprint(root)
     return [] if found == made.change.fingerprints.get(node) else [f"{conf} differs from what was imported for {node}"]
 
 

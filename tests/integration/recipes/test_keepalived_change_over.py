@@ -173,6 +173,8 @@ def test_a_mixed_pair_survives_faults_and_people(tmp_path: Path) -> None:
         site.expect(USUAL)
         alpha.write(CONF, varied("beta"))
         assert "differs from what was imported for alpha" in site.refused("alpha", SWITCH)
+        alpha.write(CONF, varied("alpha").replace("virtual_router_id", "auth_hmac { key 1 x }\nvirtual_router_id"))
+        assert "has auth_hmac" in site.refused("alpha", SWITCH.replace("takeover", "--force takeover"))
         alpha.write(CONF, "# a remark\n" + varied("alpha"))
 
         site.cut("beta")

@@ -35,6 +35,7 @@ MAX_DEPTH: Final = 40
 INCLUDE: Final = re.compile(r"include[rmwba]?\s+(.+)")
 CONDITION: Final = re.compile(r"@(\^?)([^\s]*)\s*(.*)", re.DOTALL)
 DEFINITION: Final = re.compile(r"\$([A-Za-z_]\w*)\s*=(.*)", re.DOTALL)
+OF_THE_PROCESS: Final = re.compile(r"\$\{_(?:ENV|RANDOM)\b[^{}]*\}")
 USE: Final = re.compile(r"\$(?:\{([A-Za-z_]\w*)(?:\s[^}]*)?\}|([A-Za-z_]\w*)(?=\s|$))")
 REPEATED: Final = re.compile(r"~(SEQx?|LST)\s*\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)", re.DOTALL)
 Includes = Callable[[str, str], list[Source]]
@@ -120,6 +121,8 @@ class Expansion:
         self._given += 1
         if self._given > MAX_LINES:
             raise NotUnderstoodError(f"{place}: the configuration has more than {MAX_LINES} lines")
+        for use in OF_THE_PROCESS.findall(text):
+            self.notes.append(Note(place, f"{use}: only keepalived knows its value; write that here, and import again"))
         yield place, text
 
     def _defines(self, text: str) -> bool:

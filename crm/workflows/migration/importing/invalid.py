@@ -71,6 +71,8 @@ class Codes:
 
 
 SECONDS: Final = Number(0.01, 4294, digits=True)
+OF_A_SCRIPT: Final = Number(0.001, 4294, digits=True)
+"""Seconds, with the fractions that the manual of keepalived 2.4 allows. The import rounds them up."""
 COUNT: Final = Number(1, math.inf)
 WHOLE: Final = Number(0, 2**32 - 1)
 FILE_WEIGHT: Final = Number(1 - 2**31, 2**31 - 1)
@@ -81,6 +83,7 @@ EXPECTED: Final[dict[str, dict[str, Number | Word | Codes]]] = {
     "global_defs": {
         "vrrp_down_timer_adverts": Number(1, 100),
         "vrrp_startup_delay": Number(0, 3000, digits=True),
+        "vrrp_delay_after_boot": Number(0, math.inf, digits=True),
         "vrrp_garp_master_refresh": WHOLE,
         "vrrp_garp_master_refresh_repeat": WHOLE,
     },
@@ -95,8 +98,8 @@ EXPECTED: Final[dict[str, dict[str, Number | Word | Codes]]] = {
         "garp_master_refresh_repeat": WHOLE,
     },
     "vrrp_script": {
-        "interval": Number(1, 4294),
-        "timeout": Number(1, 4294),
+        "interval": OF_A_SCRIPT,
+        "timeout": OF_A_SCRIPT,
         "rise": COUNT,
         "fall": COUNT,
         "weight": WEIGHT,
@@ -147,6 +150,10 @@ def without_invalid(block: Block) -> Iterator[Note]:
         if wanted is not None and not isinstance(wanted, Codes) and line.words[1:] not in ((), ("reverse",)):
             first, *others = line.words
             yield Note(line.place, f"{line.whole} of {block.whole}: {first} counts; {' '.join(others)!r} is left out")
+        if wanted is OF_A_SCRIPT and line.words and "." in line.words[0]:
+            seconds = str(math.ceil(float(line.words[0])))
+            yield Note(line.place, f"{line.whole} of {block.whole}: taken as {seconds} s; keepalived 2.2 ignores it")
+            line.words = (seconds,)
         if block.name in TRACKS and "weight" in line.words[:-1]:
             at = line.words.index("weight")
             if not WEIGHT.has(line.words[at + 1]):

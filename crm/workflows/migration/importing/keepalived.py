@@ -178,9 +178,10 @@ class _Translator:
         return own if is_address(own) else ""
 
     def _startup_delay(self) -> int:
-        """Return the longest `vrrp_startup_delay` in milliseconds."""
+        """Return the longest delay after the start of keepalived or the boot, in milliseconds."""
         blocks = [each for file in self.conf.files for each in file.root.all("global_defs")]
-        return round(1000 * max((float(each.first("vrrp_startup_delay") or 0) for each in blocks), default=0))
+        delays = [each.first(name) for each in blocks for name in ("vrrp_startup_delay", "vrrp_delay_after_boot")]
+        return round(1000 * max(map(float, filter(None, delays)), default=0))
 
     def _deadtime(self) -> int:
         """Return `deadtime_ms`. VRRP waits for three advertisements, unless the file has another number."""

@@ -111,7 +111,9 @@ def add_mail(conf: Conf) -> None:
         *(block.is_on("smtp_alert") for file in conf.files for block in file.root.all("vrrp_sync_group")),
         *(general.is_on(name) for name in ("smtp_alert", "smtp_alert_vrrp", "smtp_alert_checker")),
     ]
-    recipients = ",".join(word for line in mail.inside for word in (line.name, *line.words))
+    # An address may have a display name: "My admin <admin@example.com>".
+    words = (word for line in mail.inside for word in (line.name, *line.words))
+    recipients = ",".join(re.sub(r".*<(.+)>$", r"\1", word) for word in words)
     if not any(wanted):
         conf.note(
             mail.place,

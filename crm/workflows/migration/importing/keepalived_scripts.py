@@ -30,7 +30,8 @@ SYSTEM_FOLDERS: Final = ("/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/")
 def user_of(conf: Conf, node: str, own: Sequence[str]) -> str:
     """Return "USER" or "USER GROUP" for a script; empty for root. `own`: those that the script itself names."""
     usual = [word for general in conf.root(node).all("global_defs") for word in general.value("script_user").split()]
-    user = " ".join((own or usual)[:2])
+    # A colon before the group asks for the user's supplementary groups, which a script always has here.
+    user = " ".join(word.removeprefix(":") for word in (own or usual)[:2]).strip()
     if not user:
         with suppress(KeyError):
             user = pwd.getpwnam(DEFAULT_USER).pw_name

@@ -7,6 +7,7 @@ vrrp.ID, vrrp6.ID (only for IPv6), vrrp1.ID, vrrp2.ID and so on. An address of t
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, count
 from typing import Final
@@ -76,8 +77,9 @@ class VirtualMacs:
             filter(None, (each.first(key) for key in keywords for each in self._root.all("global_defs"))), "vrrp"
         )
         usual = (f"{prefix}{each}.{numbers[-1]}" for each in chain(("", "6") if ipv6 else ("",), count(1)))
-        wanted = (word for word in words if not HARDWARE_ADDRESS.fullmatch(word))
-        name = next(each for each in chain(wanted, usual) if each not in self.named)
+        name = next(each for each in chain(_names(words), usual) if each not in self.named)
+        if "group" in words and name != "group":
+            self._conf.note(place, f"{keyword} of {instance.whole}: {name} is not put into a group of links")
         made = self.named[name] = VirtualMac(name, parent, ":".join(f"{each:02x}" for each in octets))
         self._conf.note(
             place,
@@ -85,6 +87,18 @@ class VirtualMacs:
             f"For IPv4, their interface gets arp_ignore=1 and arp_announce=2",
         )
         return made
+
+
+def _names(words: Sequence[str]) -> Iterator[str]:
+    """Yield the name in `use_vmac [[name] NAME] [ADDRESS] [netlink_notify_msg] [group GROUP]`."""
+    rest = iter(words)
+    for word in rest:
+        if word == "name":
+            yield next(rest, word)
+        elif word == "group":
+            next(rest, None)
+        elif word != "netlink_notify_msg" and not HARDWARE_ADDRESS.fullmatch(word):
+            yield word
 
 
 def keep_interfaces(conf: Conf, macs: dict[str, VirtualMacs]) -> None:

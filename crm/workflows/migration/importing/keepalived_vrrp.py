@@ -36,6 +36,8 @@ LEFT_BEHIND: Final = (
     *("use_ipvlan", "no_accept", "track_bfd", "net_namespace"),
 )
 """Keywords without a translation, whose loss would change what clients see."""
+WITH_VRRP: Final = ("global_defs", "vrrp_instance")
+"""The blocks whose settings can reach an advertisement."""
 
 
 def fingerprint(root: Block) -> str:
@@ -48,6 +50,31 @@ def fingerprint(root: Block) -> str:
         return [block.name, words, *map(content, block.inside)]
 
     return hashlib.sha256(repr(content(root)).encode()).hexdigest()
+
+
+def signed_instances(root: Block) -> list[str]:
+    """Return an obstacle for each instance with `auth_hmac`.
+
+    By default, keepalived then ignores unsigned advertisements, such as Vigil's, and both become master. The other
+    modes have not been tested. The steps of the remedy reverse those that keepalived.conf(5) gives for a running group.
+    """
+    return [
+        f"{line.place}: {block.whole} has auth_hmac, and Vigil does not sign VRRP. To change node by node, give it "
+        f"mode permissive, then mode receive-only, and then remove it. Reload keepalived on all nodes after each step, "
+        f"and import again"
+        for block in root.inside
+        for line in block.inside
+        if line.name == "auth_hmac"
+    ]
+
+
+def _from_the_environment(block: Block) -> Iterator[str]:
+    """Yield an obstacle for each line with `${_ENV NAME}`. With a wrong password or peer, both nodes become master."""
+    for line in block.inside:
+        if "${_ENV" in line.whole:
+            yield f"{line.place}: the line needs keepalived's environment. Write the value itself, and import again"
+        if line.name != "auth_hmac":
+            yield from _from_the_environment(line)
 
 
 class Speakers:
@@ -63,6 +90,9 @@ class Speakers:
         files = self.conf.files
         if len(files) < 2:
             self.obstacles.append("the import had the file of only one node; import those of all nodes together")
+        self.obstacles += [text for each in files for text in signed_instances(each.root)]
+        for_vrrp = (block for each in files for block in each.root.inside if block.name in WITH_VRRP)
+        self.obstacles += [text for block in for_vrrp for text in _from_the_environment(block)]
         blocks = [*(each.root for each in files), *(b for each in self.conf.instances for b in each.blocks.values())]
         lost = [line for block in blocks for line in block.inside if line.name in LEFT_BEHIND]
         self.doubts += [f"{line.place}: {line.name} is not translated; replace it first" for line in lost]

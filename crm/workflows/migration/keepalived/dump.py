@@ -19,11 +19,18 @@ USUAL_TABLE: Final = "keepalived"
 _SECTION: Final = re.compile(r"^-+< (.+?) >-+$", re.MULTILINE)
 _LIST: Final = re.compile(r"^( +)Virtual IP\b.*\n((?:\1 +\S.*\n)*)", re.MULTILINE)
 _ADDRESS: Final = re.compile(r"^ +([0-9a-fA-F:.]+)(?:/\d+)? (?:.* )?dev (\S+)", re.MULTILINE)
+_SIGNS: Final = re.compile(
+    r"^ +(?:auth.*hmac|[^=\n]*hmac[^=\n]*=)(?!.*\b(?:none|no|off|false|disabled)$)", re.MULTILINE | re.IGNORECASE
+)
+"""A setting about auth_hmac that is not off. No dump of keepalived 2.4 has been seen, so the pattern is wide."""
 
 
 @dataclass(frozen=True, slots=True)
 class Router:
-    """An instance. `priority` includes the weights. `addresses` have their interfaces; for `use_vmac`, the parent."""
+    """An instance. `priority` includes the weights. `addresses` have their interfaces; for `use_vmac`, the parent.
+
+    `signs`: it seems to use auth_hmac.
+    """
 
     name: str
     id: int
@@ -31,6 +38,7 @@ class Router:
     state: str
     priority: int | None
     addresses: tuple[tuple[Address, str], ...]
+    signs: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,4 +92,5 @@ def _router(name: str, entry: str) -> Router:
         state=state,
         priority=int(priority) if priority.isdecimal() else None,
         addresses=tuple((address, nic if device == own else device) for address, device in addresses),
+        signs=bool(_SIGNS.search(entry)),
     )

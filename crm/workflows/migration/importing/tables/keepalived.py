@@ -1,4 +1,4 @@
-"""Keywords of keepalived.conf(5) for keepalived 2.2, with their older names."""
+"""Keywords of keepalived.conf(5) for keepalived 2.2 to 2.4, with their older names."""
 
 from typing import Final
 
@@ -33,7 +33,7 @@ KEEPALIVED: Final[Table] = table(
 . default_interface: it is for static addresses, which stay in the network of each node
 = script_user: the user of vrrp_script and of the notify scripts of instances and sync groups
 ! nftables_ipvs nftables_ipvs_priority nftables_ipvs_start_fwmark: list the addresses in `virtual` of ocf:vigil:Director
-= vrrp_startup_delay: timers.initdead_ms
+= vrrp_startup_delay vrrp_delay_after_boot: timers.initdead_ms
 = vmac_prefix vmac_addr_prefix: the names of the virtual interfaces
 = vrrp_garp_master_refresh vrrp_garp_master_refresh_repeat: `refresh` and `refresh_count` of ocf:vigil:Addresses
 . vrrp_mcast_group4 vrrp_mcast_group6 vrrp_version v3_checksum_as_v2: only `crm takeover keepalived` uses it, while it speaks VRRP
@@ -46,16 +46,19 @@ KEEPALIVED: Final[Table] = table(
 . vrrp_iptables vrrp_ipsets vrrp_nftables nftables nftables_priority nftables_counters nftables_ifindex disable_local_igmp
     dynamic_interfaces: addresses are on the interfaces themselves, and no filter is needed for them
 . lvs_flush lvs_flush_on_stop: ocf:vigil:Director removes what it has made
+. use_symlink_paths set_supplementary_groups: a script runs by the path that the file gives, and with all groups of its user
+. iproute_usr_dir iproute_etc_dir: the command ip finds the names of tables and protocols by itself
+! state_file_location: `crm takeover keepalived` looks for keepalived's state in /tmp; remove this line and reload keepalived first
 . enable_script_security: agents and their parameters are changed by the cluster's administrators only
 . startup_script_timeout shutdown_script_timeout: it belongs to a script that is reported
 . snmp_socket enable_snmp_vrrp enable_snmp_checker enable_snmp_rfc enable_snmp_rfcv2 enable_snmp_rfcv3 enable_snmp_keepalived enable_traps enable_dbus
-    dbus_service_name: metrics and events are described in crm help guide/monitoring
+    dbus_service_name dbus_no_interface_name snmp_vs_stats_update_interval snmp_rs_stats_update_interval: metrics and events are described in crm help guide/monitoring
 . tmp_config_directory config_save_dir process_names process_name vrrp_process_name checker_process_name bfd_process_name max_auto_priority
     min_auto_priority_delay vrrp_priority checker_priority bfd_priority vrrp_no_swap checker_no_swap bfd_no_swap vrrp_cpu_affinity checker_cpu_affinity
     bfd_cpu_affinity vrrp_rt_priority checker_rt_priority bfd_rt_priority vrrp_rlimit_rttime checker_rlimit_rttime bfd_rlimit_rttime
     fifo_write_vrrp_states_on_reload vrrp_netlink_* lvs_netlink_* process_monitor_rcv_bufs process_monitor_rcv_bufs_force vrrp_rx_bufs_policy
     vrrp_rx_bufs_multiplier umask random_seed reload_check_config include_check reload_time_file reload_repeat reload_file
-    data_use_instance: it is about keepalived's own processes
+    data_use_instance stats_file_location json_file_location json_version: it is about keepalived's own processes
 
 [vrrp_script]
 = script interval timeout fall rise: a clone of ocf:vigil:Check, which keeps a node attribute
@@ -98,6 +101,8 @@ KEEPALIVED: Final[Table] = table(
 ! track_src_ip: an address of the node's own that disappears moves nothing here
 = use_vmac use_vmac_addr: `vmac` of the addresses, and a clone of ocf:vigil:VirtualMAC
 . virtual_router_id authentication version mcast_dst_ip v3_checksum_as_v2: only `crm takeover keepalived` uses it, while it speaks VRRP
+! auth_hmac: Vigil's nodes have keys of their own, and do not sign VRRP; remove it before `crm takeover keepalived` (crm help guide/keepalived)
+. no_virtual_ipaddress: an instance without addresses is translated without this line, too
 ! use_ipvlan: the address is on the interface itself; clients learn its new place by ARP
 = virtual_routes virtual_rules: `routes` and `rules` of ocf:vigil:Addresses
 = garp_master_refresh garp_master_refresh_repeat: `refresh` and `refresh_count` of ocf:vigil:Addresses
@@ -107,12 +112,15 @@ KEEPALIVED: Final[Table] = table(
 ! promote_secondaries: set it on each node: sysctl net.ipv4.conf.INTERFACE.promote_secondaries=1
 . vmac_xmit_base native_ipv6 accept check_unicast_src unicast_ttl unicast_fault_no_peer old_unicast_checksum
     lower_prio_no_advert higher_prio_send_advert skip_check_adv_addr strict_mode debug kernel_rx_buf_size linkbeat_use_polling
-    notify_priority_changes lvs_sync_daemon_interface: Vigil's nodes have a protocol of their own
+    timer_expired_backup notify_priority_changes lvs_sync_daemon_interface: Vigil's nodes have a protocol of their own
 . garp_master_delay garp_master_repeat garp_lower_prio_delay garp_lower_prio_repeat
     garp_extra_if: IPaddr announces an address by itself (announce_count, announce_interval_ms)
 
 [authentication]
 . auth_type auth_pass: Vigil's nodes have keys of their own
+
+[auth_hmac]
+. key active_key anti_replay time_window mode: Vigil's nodes have keys of their own
 
 [address]
 = dev label brd: `nic`, `iflabel` and `broadcast` of IPaddr. The link of `dev` is watched
@@ -179,6 +187,8 @@ KEEPALIVED: Final[Table] = table(
 = url: `check_path` and its like
 = virtualhost: `check_host`
 . http_protocol fast_recovery enable_sni: the check is an HTTP/1.1 request, with the server's name where TLS needs it
+! sni_name: the check does not send this name in TLS; use check=script with curl
+. tls_compliant: the way in which the check closes its connection does not change its result
 
 [url]
 = path: `check_path`
@@ -186,6 +196,7 @@ KEEPALIVED: Final[Table] = table(
 = digest: `check_digest`
 = virtualhost: `check_host`
 = regex: `check_text`
+. tls_compliant: the way in which the check closes its connection does not change its result
 ! regex_no_match regex_options regex_stack regex_min_offset regex_max_offset: `check_text` is a regular expression of Python that the answer has to have
 
 [SMTP_CHECK]

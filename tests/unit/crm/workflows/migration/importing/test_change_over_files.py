@@ -59,6 +59,10 @@ def test_health_advises_the_next_step_and_no_invitation(tmp_path: Path) -> None:
     ("more", "said", "can_be_forced"),
     [
         ("authentication {\nauth_type AH\nauth_pass x\n}", "auth_type AH", False),
+        ("auth_hmac {\nkey 1 file:/etc/key\nactive_key 1\n}", "line 4: vrrp_instance A51 has auth_hmac", False),
+        ("auth_hmac { key 1 file:/etc/key mode permissive }", "has auth_hmac", False),
+        ("authentication {\nauth_type PASS\nauth_pass ${_ENV PASS}\n}", "line 6: the line needs keepalived's", False),
+        ("unicast_peer {\n${_ENV PEER}\n}", "line 5: the line needs keepalived's environment", False),
         ("version 4", "expected a number from 2 to 3", False),
         ("authentication {\nauth_type PASS\nauth_pass x\n}", "auth_pass of A51 differs", True),
         ("advert_int 2", "advert_int of A51 differs", True),
@@ -76,6 +80,8 @@ def test_what_stands_in_the_way_is_named(tmp_path: Path, more: str, said: str, c
     [
         ("use_vmac", "192.0.2.1", ("00:00:5e:00:01:33", "vrrp.51")),
         ("use_vmac front", "2001:db8::1", ("00:00:5e:00:02:33", "front")),
+        ("use_vmac netlink_notify_msg group 7", "192.0.2.1", ("00:00:5e:00:01:33", "vrrp.51")),
+        ("use_vmac name group", "192.0.2.1", ("00:00:5e:00:01:33", "group")),
         ("use_vmac front 02:0:0:0:A", "192.0.2.1", ("02:00:00:00:0a:33", "front")),
         ("use_vmac", "192.0.2.1 dev eth1", (None, None)),
         ("use_vmac\nuse_vmac_addr", "192.0.2.1 dev eth1", ("00:00:5e:00:01:33", "vrrp1.51")),

@@ -12,7 +12,7 @@ from keepalived_sample import TEXT, imported
     ("block", "line"),
     [
         ("vrrp_script probe {", "interval 0"),
-        ("vrrp_script probe {", "interval 1.5"),
+        ("vrrp_script probe {", "interval 1,5"),
         ("vrrp_script probe {", "timeout 10s"),
         ("vrrp_script probe {", "rise 0"),
         ("vrrp_script probe {", "fall two"),

@@ -189,3 +189,19 @@ def test_a_list_of_addresses_and_routes_without_one_agree_too(tmp_path: Path) ->
 
 def test_the_dump_names_the_table_of_the_filter() -> None:
     assert dump.read(f" nftables table name = mine\n{TEXT}").table == "mine"
+
+
+@pytest.mark.parametrize(
+    ("line", "signs"),
+    [
+        ("Authentication type = HMAC-SHA256", True),
+        ("auth_hmac:", True),
+        ("HMAC mode = enforce", True),
+        ("auth_hmac = none", False),
+        ("Master state transition script = '/etc/renew-hmac'", False),
+    ],
+)
+def test_a_keepalived_that_still_signs_is_noticed(line: str, signs: bool) -> None:
+    """The lines are made up. They stand for a keepalived that was not reloaded after auth_hmac had left its file."""
+    running = dump.read(TEXT.replace("State = FAULT", f"State = FAULT\n   {line}"))
+    assert any(each.signs for each in running.routers) == signs

@@ -78,6 +78,7 @@ INSIDE = {
         "",
     ),
     "authentication": ("vrrp_instance A {\n authentication {", "", ""),
+    "auth_hmac": ("vrrp_instance A {\n auth_hmac {", "", ""),
     "virtual_server_group": ("virtual_server_group w {", ""),
     "virtual_server": (
         "virtual_server 192.0.2.1 80 {\n protocol TCP\n real_server 10.0.0.1 80 {\n TCP_CHECK {\n }\n }",
@@ -104,7 +105,7 @@ vrrp_instance F {
  }
 }
 """
-REPORTED = ("authentication", "virtual_server_group", "BFD_CHECK", "FILE_CHECK")
+REPORTED = ("authentication", "auth_hmac", "virtual_server_group", "BFD_CHECK", "FILE_CHECK")
 """Blocks that are named as a whole."""
 SWITCHES = {"global_defs", "vrrp_instance", "vrrp_script", "vrrp_sync_group", "TCP_CHECK"}
 """Blocks that have no effect without braces."""
