@@ -9,7 +9,6 @@ never deleted: without room beside them, the copy waits, and the server runs on.
 from __future__ import annotations
 
 import subprocess
-import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
@@ -18,6 +17,7 @@ from agents.common.formats.replication_record import Condition
 from agents.common.process.tool_errors import first_error_in
 from agents.keeper import set_aside
 from agents.keeper.account import Account
+from agents.keeper.clock import Clock
 from agents.keeper.facts import Stage
 from agents.keeper.files import Notebook
 from agents.sdk import AgentFailure
@@ -30,12 +30,15 @@ MAX_RETRY_S: Final = 30.0
 class BackgroundRepair:
     """`doing`: the repair in progress. `problem`: why the last one has failed."""
 
-    def __init__(self, notebook: Notebook, account: Account, output: Path, log: Callable[[str], None]) -> None:
+    def __init__(
+        self, notebook: Notebook, account: Account, output: Path, clock: Clock, log: Callable[[str], None]
+    ) -> None:
         self.doing: Condition | None = None
         self.problem = ""
         self._notebook = notebook
         self._account = account
         self._output = output
+        self._clock = clock
         self._log = log
         self._work: Iterator[None] = iter(())
         self._deleting: subprocess.Popen[bytes] | None = None
@@ -44,7 +47,7 @@ class BackgroundRepair:
 
     @property
     def may_begin(self) -> bool:
-        return self.doing is None and time.monotonic() >= self._not_before_s
+        return self.doing is None and self._clock.steady_s() >= self._not_before_s
 
     def advance(self) -> None:
         if self.doing is None:
@@ -57,7 +60,8 @@ class BackgroundRepair:
         except (AgentFailure, OSError) as error:
             self._log(f"{self.doing} has failed: {error}")
             self.doing, self.problem = None, str(error)
-            self._not_before_s, self._pause_s = time.monotonic() + self._pause_s, min(2 * self._pause_s, MAX_RETRY_S)
+            self._not_before_s = self._clock.steady_s() + self._pause_s
+            self._pause_s = min(2 * self._pause_s, MAX_RETRY_S)
 
     def tidy(self) -> None:
         """Forget the attempts, and delete the data that an entitled copy has replaced."""
@@ -94,7 +98,7 @@ class BackgroundRepair:
     ) -> Generator[None, None, Path]:
         """Move files to a new folder on the file system of a place, and return it."""
         folder = self._notebook
-        target = set_aside.new_folder(place, f"aside-{time.strftime('%Y%m%dT%H%M%S')}", prefix)
+        target = set_aside.new_folder(place, f"aside-{self._clock.local_text('%Y%m%dT%H%M%S')}", prefix)
         self._account.make_folder(target.parent)
         self._account.make_folder(target)
         set_aside.label(target)

@@ -16,6 +16,10 @@ class Clock:
     def epoch_s(self) -> float:
         return time.time()
 
+    def local_text(self, form: str) -> str:
+        """Return the local time in a form of strftime(3)."""
+        return time.strftime(form, time.localtime(self.epoch_s()))
+
     def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
@@ -23,6 +22,7 @@ from agents.common.ipc.client import Client
 from agents.common.ipc.errors import ApiError
 from agents.keeper import facts, links, rules
 from agents.keeper.account import privileged
+from agents.keeper.clock import Clock
 from agents.keeper.facts import Report
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import AgentFailure
@@ -91,7 +91,8 @@ class View(NamedTuple):
 class Cluster:
     """Each method can raise NotNow."""
 
-    def __init__(self, given: CommonParameters, client: Client | None = None) -> None:
+    def __init__(self, given: CommonParameters, client: Client | None = None, clock: Clock | None = None) -> None:
+        self._clock = clock or Clock()
         self._given = given
         self._client = client or Client(timeout_s=TIMEOUT_S)
         self._property = replication_record.PROPERTY.format(given.instance)
@@ -130,7 +131,7 @@ class Cluster:
         return {"membership": membership, **attributes, **self._call("cib.query", scope="crm_config")}
 
     def _is_in_maintenance(self, version: str) -> bool:
-        occasion = version.rpartition(".")[0], time.monotonic() // RULES_S
+        occasion = version.rpartition(".")[0], self._clock.steady_s() // RULES_S
         if occasion != self._maintenance[0]:
             try:
                 with privileged():
@@ -148,7 +149,7 @@ class Cluster:
 
     def usable_addresses(self) -> dict[str, list[str]]:
         """Return the addresses at which each node can be reached now, the best first."""
-        hosts, now_s = self._hosts(), time.monotonic()
+        hosts, now_s = self._hosts(), self._clock.steady_s()
         if any(len(each) > 1 for each in hosts.values()) and now_s >= self._links_due_s:
             self._links_due_s = now_s + LINKS_S
             with suppress(NotNow):  # The last answer stays.

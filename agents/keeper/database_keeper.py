@@ -175,13 +175,14 @@ class DatabaseKeeper(Loop):
             self._cluster.set(view, COPY_ANEW.format(name), "")
 
     def _open_checks(self) -> None:
-        if self._given.http_port and self._checks is None:
+        given = self._given
+        if given.http_port and self._checks is None:
             from agents.keeper.http_checks import HttpChecks  # It loads much, and most keepers do not need it.
 
             try:
-                self._checks = HttpChecks(self._given.http_address, self._given.http_port, self._given.server_timeout)
+                self._checks = HttpChecks(given.http_address, given.http_port, given.server_timeout, self._clock)
             except OSError as error:
-                raise AgentFailure(f"http_port {self._given.http_port} cannot be used: {error.strerror}") from None
+                raise AgentFailure(f"http_port {given.http_port} cannot be used: {error.strerror}") from None
 
     def _write_verdict(self, found: MonitorResult) -> None:
         if self._pending and found.code in (State.RUNNING, State.FAILED):

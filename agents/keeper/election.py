@@ -9,12 +9,12 @@ cluster may choose any standby, and a copy that is never promoted can still supp
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable
 from typing import Final
 
 from agents.common.formats.replication_record import ReplicationRecord
 from agents.keeper import rules
+from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster, NotNow, Replaying, View
 from agents.keeper.facts import Copy, Position
 from agents.keeper.files import Notebook
@@ -29,10 +29,13 @@ ANSWER_S: Final = 2.0
 class Election:
     """One attempt at a promotion. `fetch` lets the copy stream from a node at an address."""
 
-    def __init__(self, me: str, cluster: Cluster, notebook: Notebook, fetch: Callable[[View, str, str], None]) -> None:
+    def __init__(
+        self, me: str, cluster: Cluster, notebook: Notebook, clock: Clock, fetch: Callable[[View, str, str], None]
+    ) -> None:
         self.ballot = os.urandom(8).hex()
         self._me = me
         self._notebook = notebook
+        self._clock = clock
         self._fetch = fetch
         self._cluster = cluster
         self._progress: tuple[Position, float] | None = None
@@ -49,9 +52,9 @@ class Election:
         donor = max(ahead, key=lambda node: (node != record.primary, votes[node]))
         busy = view.reports[donor].replaying
         if self._progress is None or self._progress[0] != copy.position or busy:
-            self._progress = copy.position, time.monotonic()
+            self._progress = copy.position, self._clock.steady_s()
         address = self._cluster.addresses().get(donor)
-        if address is None or time.monotonic() > self._progress[1] + FETCH_S:
+        if address is None or self._clock.steady_s() > self._progress[1] + FETCH_S:
             self._notebook.note_past(self._notebook.notes.past._replace(failed=True))
             raise AgentFailure(f"{self._me} is not promoted: it cannot get the last WAL from {donor}")
         self._fetch(view, donor, address)

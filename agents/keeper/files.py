@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from agents.common.linux import durable
 from agents.keeper import facts
+from agents.keeper.clock import Clock
 from agents.keeper.facts import Notes
 from agents.sdk import NotInstalled
 
@@ -58,9 +58,9 @@ def last_lines(path: Path, most_bytes: int = 8192) -> list[str]:
         return [each for each in file.read().decode(errors="replace").splitlines() if f"vigil: {DECIDED}" not in each]
 
 
-def log(path: Path, text: str) -> None:
+def log(path: Path, text: str, clock: Clock) -> None:
     with suppress(OSError), path.open("a", encoding="utf-8", errors="replace") as file:
-        file.write(f"{time.strftime('%F %T %Z')} vigil: {text}\n")
+        file.write(f"{clock.local_text('%F %T %Z')} vigil: {text}\n")
 
 
 def write(path: Path, text: str) -> None:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import re
 import threading
-import time
 from http import HTTPStatus
 from typing import Final, NamedTuple
 from urllib.parse import parse_qs, urlsplit
 
 from agents.common.net.check_server import CheckServer, respond
+from agents.keeper.clock import Clock
 
 _UNITS: Final = {"": 1, "b": 1, "kb": 1 << 10, "mb": 1 << 20, "gb": 1 << 30, "tb": 1 << 40}
 
@@ -80,19 +80,20 @@ def response(received: bytes, seen: Snapshot) -> bytes | None:
 class HttpChecks:
     """Listens until the process ends. Raises OSError if it cannot."""
 
-    def __init__(self, host: str, port: int, valid_s: float) -> None:
+    def __init__(self, host: str, port: int, valid_s: float, clock: Clock) -> None:
+        self._clock = clock
         self._valid_s = valid_s
         self._shown = Snapshot(), 0.0
         self._server = CheckServer(host, port, lambda received: response(received, self.seen))
         threading.Thread(target=self._serve, daemon=True).start()
 
     def show(self, seen: Snapshot) -> None:
-        self._shown = seen, time.monotonic() + self._valid_s
+        self._shown = seen, self._clock.steady_s() + self._valid_s
 
     @property
     def seen(self) -> Snapshot:
         seen, until_s = self._shown
-        return seen if time.monotonic() < until_s else Snapshot()
+        return seen if self._clock.steady_s() < until_s else Snapshot()
 
     def _serve(self) -> None:
         while True:

@@ -205,7 +205,7 @@ class World:
             with self.running(node):
                 if node.keeper is None:
                     node.life, node.machine = Life(self, node), Machine(self, node)
-                    node.keeper = Keeper(node.given, Members(node.given, node.life), node.machine, node.life)
+                    node.keeper = Keeper(node.given, Members(node.given, node.life, node.life), node.machine, node.life)
                 node.keeper.round()
 
     @contextmanager
@@ -314,7 +314,7 @@ class World:
         if node.is_on:
             node.life = Life(self, node)
             with self.running(node), suppress(AgentFailure):
-                Members(node.given, node.life).tell_rest(node.disk.notes, node.disk.front)
+                Members(node.given, node.life, node.life).tell_rest(node.disk.notes, node.disk.front)
 
     def act(self):
         node = self.promoted

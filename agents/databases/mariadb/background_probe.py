@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
+
+from agents.keeper.clock import Clock
 
 
 class BackgroundProbe:
     """At most one run is under way, so a hung server or disk never collects more of them."""
 
-    def __init__(self, work: Callable[[], None], interval_s: float) -> None:
+    def __init__(self, work: Callable[[], None], interval_s: float, clock: Clock) -> None:
+        self._clock = clock
         self._work = work
         self._interval_s = interval_s
         self._thread: threading.Thread | None = None
@@ -19,9 +21,9 @@ class BackgroundProbe:
     @property
     def running_s(self) -> float:
         """The age of the run that is under way; 0 if there is none."""
-        return time.monotonic() - self._began_s if self._thread and self._thread.is_alive() else 0.0
+        return self._clock.steady_s() - self._began_s if self._thread and self._thread.is_alive() else 0.0
 
     def repeat(self) -> None:
-        if not self.running_s and time.monotonic() > self._began_s + self._interval_s:
-            self._began_s, self._thread = time.monotonic(), threading.Thread(target=self._work, daemon=True)
+        if not self.running_s and self._clock.steady_s() > self._began_s + self._interval_s:
+            self._began_s, self._thread = self._clock.steady_s(), threading.Thread(target=self._work, daemon=True)
             self._thread.start()

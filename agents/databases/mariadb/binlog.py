@@ -7,7 +7,6 @@ index. The server goes on with the next number, and the keeper lets them expire.
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -47,7 +46,7 @@ def reset(session: Session, folder: DataFolder, base: Path, state: Gtids) -> Non
     session.query("SET GLOBAL gtid_binlog_state = %s", gtids.text_of(ordered))
 
 
-def expire(session: Session, folder: DataFolder, base: Path) -> None:
+def expire(session: Session, folder: DataFolder, base: Path, now_s: float) -> None:
     """Delete the retired files that the server would have deleted for their age."""
     _put_back(base)
     numbers = range(*folder.life.retired)
@@ -57,7 +56,7 @@ def expire(session: Session, folder: DataFolder, base: Path) -> None:
     files = [each for each in base.parent.glob(f"{base.name}.*") if number_of(each) in numbers]
     retired = [each for each in files if each.name not in indexed]
     for each in retired:
-        if 0 < float(row["days"]) * DAY_S < time.time() - each.stat().st_mtime:
+        if 0 < float(row["days"]) * DAY_S < now_s - each.stat().st_mtime:
             each.unlink()
     if not retired:
         folder.note_life(folder.life._replace(retired=()))

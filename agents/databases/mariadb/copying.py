@@ -12,7 +12,6 @@ import signal
 import socket
 import subprocess
 import threading
-import time
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -47,7 +46,8 @@ class Copying(BackgroundRepair):
     """The standby's side."""
 
     def __init__(self, server: Server) -> None:
-        super().__init__(server.folder, server.account, server.given.notes_dir / "repair.log", server.log)
+        output = server.given.notes_dir / "repair.log"
+        super().__init__(server.folder, server.account, output, server.clock, server.log)
         self._server = server
         self._folder = server.folder
         self._done_bytes = self._total_bytes = 0
@@ -70,7 +70,7 @@ class Copying(BackgroundRepair):
         note, logs = self._folder.backup_note(), self._folder.outer_logs(self._server.options)
         if note and logs and max(each.stat().st_mtime for each in logs) < note.stat().st_ctime:
             for _ in self._set_logs_aside(logs, superseded=False, precious=True):
-                time.sleep(0.02)
+                self._clock.sleep(0.02)
 
     def _copy(
         self, address: str, record: ReplicationRecord, stopping: Callable[[], None], superseded: bool
@@ -118,9 +118,9 @@ class Copying(BackgroundRepair):
 
     def _stop_server(self) -> Iterator[None]:
         self._server.disconnect()
-        deadline = time.monotonic() + STOP_S
+        deadline = self._clock.steady_s() + STOP_S
         while self._server.processes():
-            self._server.signal(signal.SIGTERM if time.monotonic() < deadline else signal.SIGKILL)
+            self._server.signal(signal.SIGTERM if self._clock.steady_s() < deadline else signal.SIGKILL)
             yield
 
     @property

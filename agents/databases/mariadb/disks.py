@@ -5,12 +5,12 @@ from __future__ import annotations
 import errno
 import os
 import tempfile
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from agents.databases.mariadb.background_probe import BackgroundProbe
+from agents.keeper.clock import Clock
 from agents.keeper.files import read
 from agents.keeper.set_aside import is_full
 
@@ -27,21 +27,22 @@ _OF_THE_DISK: Final = (errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO)
 class Disks:
     """`vital`: by folder, why data or binary logs cannot be written. `other`: the same for temporary files."""
 
-    def __init__(self, datadir: Path, hung_s: float) -> None:
+    def __init__(self, datadir: Path, hung_s: float, clock: Clock) -> None:
+        self._clock = clock
         self.vital: dict[Path, str] = {}
         self.other: dict[Path, str] = {}
         self._datadir = datadir
         self._hung_s = hung_s
         self._places: list[Path] = []
         self._searched: tuple[str, float] = "", -SEARCH_S
-        self._trial = BackgroundProbe(self._write, WRITE_S)
+        self._trial = BackgroundProbe(self._write, WRITE_S, clock)
         self._tried = datadir
         self._refused: dict[Path, str] = {}
 
     def look(self, binary_log: str, tmpdir: str = "") -> None:
         """Look at the room, and try a write. That also shows quotas and disks that have failed or hang."""
-        if self._searched[0] != binary_log or time.monotonic() > self._searched[1] + SEARCH_S:
-            self._searched, self._places = (binary_log, time.monotonic()), self._search(binary_log)
+        if self._searched[0] != binary_log or self._clock.steady_s() > self._searched[1] + SEARCH_S:
+            self._searched, self._places = (binary_log, self._clock.steady_s()), self._search(binary_log)
         self.vital = {each: _FULL for each in self._places if is_full(each)}
         temporary = (self._datadir / each for each in tmpdir.split(":") if each)
         self.other = {each: _FULL for each in temporary if is_full(each)}

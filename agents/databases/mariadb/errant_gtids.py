@@ -11,7 +11,6 @@ outside.
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -108,9 +107,9 @@ class ErrantGtids:
             raise _Doubt(f"error {seen.replica['Last_SQL_Errno']} may have left a replicated change half done")
         if any(each.user == REPLICATION for each in seen.threads):
             raise _Doubt("another copy may have fetched it")
-        deadline = time.monotonic() + READ_S
+        deadline = self._server.clock.steady_s() + READ_S
         while not all(self._review.has_cleared(each) for each in seen.errant):
-            if time.monotonic() > deadline:
+            if self._server.clock.steady_s() > deadline:
                 return False
             self._read_page(seen)
         return True

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from typing import Final
 
@@ -40,6 +39,7 @@ class Instance:
         self.copying = Copying(server)
         self.wants_copy = False
         self._server = server
+        self._clock = server.clock
         self._errant = ErrantGtids(server)
         self._folder = server.folder
         self._me = server.given.node
@@ -48,13 +48,13 @@ class Instance:
         self._demoted = self._rewinding = self._shuns_rewind = self._logs_all = False
         self._surplus = Surplus.UNKNOWN
         self._refusal = ""
-        self._starting_until_s = time.monotonic() + START_S
-        self._resting_until_s = time.monotonic() + REST_S
-        self._new_database = str(time.time_ns())
+        self._starting_until_s = self._clock.steady_s() + START_S
+        self._resting_until_s = self._clock.steady_s() + REST_S
+        self._new_database = str(int(self._clock.epoch_s() * 1e9))
 
     @property
     def is_starting(self) -> bool:
-        return not self.failure and time.monotonic() < self._starting_until_s
+        return not self.failure and self._clock.steady_s() < self._starting_until_s
 
     @property
     def is_mute(self) -> bool:
@@ -71,7 +71,7 @@ class Instance:
 
     def demoted(self) -> None:
         self._forget_server()
-        self._demoted, self._resting_until_s = True, time.monotonic() + REST_S
+        self._demoted, self._resting_until_s = True, self._clock.steady_s() + REST_S
 
     def _forget_server(self) -> None:
         self.seen, self.failure, self.standby, self._starting_until_s = None, "", Standby(self._server), 0
@@ -282,7 +282,7 @@ class Instance:
         """Return whether a former primary waits for its successor. Its recovery can then spare it a new copy."""
         crashed = self._folder.notes.past.led and self._folder.life.sealed is None
         waits = self._demoted or (crashed and known.replaceable)
-        return bool(waits) and known.source is None and time.monotonic() < self._resting_until_s
+        return bool(waits) and known.source is None and self._clock.steady_s() < self._resting_until_s
 
     def start(self, known: Knowledge) -> None:
         """Start the server, unless it runs or is still shutting down."""
@@ -300,7 +300,7 @@ class Instance:
         cut = self.copy._replace(surplus=Surplus.UNACKNOWLEDGED)
         superseded = record and rules.is_superseded(record, folder.notes, cut)
         self._rewinding = bool(replaced and superseded and folder.notes.past.led and not self._shuns_rewind)
-        self._should_run, self._starting_until_s = True, time.monotonic() + START_S
+        self._should_run, self._starting_until_s = True, self._clock.steady_s() + START_S
         server.disconnect()
         try:
             server.start(rewind=self._rewinding)

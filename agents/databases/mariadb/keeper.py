@@ -25,7 +25,6 @@ from agents.databases.mariadb.promotion import Promotion
 from agents.databases.mariadb.server import CLOSE_S, Server
 from agents.databases.mariadb.session import Seen, Session, SqlError
 from agents.keeper import rules
-from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster, NotNow, Outpaced, Replaying, View
 from agents.keeper.database_keeper import NOT_YET_WRITABLE, SIGHT_S, UNREADABLE, DatabaseKeeper
 from agents.keeper.election import Election
@@ -42,8 +41,8 @@ EXPIRY_S: Final = 3600.0
 class Keeper(DatabaseKeeper):
     _given: Parameters
 
-    def __init__(self, server: Server, cluster: Cluster, clock: Clock) -> None:
-        super().__init__(server.given, cluster, server.folder, clock, server.log)
+    def __init__(self, server: Server, cluster: Cluster) -> None:
+        super().__init__(server.given, cluster, server.folder, server.clock, server.log)
         self._server = server
         self._folder = server.folder
         self._instance = Instance(server)
@@ -111,7 +110,9 @@ class Keeper(DatabaseKeeper):
     def _expire_logs(self, seen: Seen) -> None:
         if self._folder.life.retired and self._clock.steady_s() > self._expiry_s:
             self._expiry_s = self._clock.steady_s() + EXPIRY_S
-            binlog.expire(self._server.session, self._folder, Path(seen.values["log_bin_basename"]))
+            binlog.expire(
+                self._server.session, self._folder, Path(seen.values["log_bin_basename"]), self._clock.epoch_s()
+            )
 
     def _follow(self, view: View, known: Knowledge, chosen: bool) -> None:
         instance, seen, lead = self._instance, self._instance.seen, self._lead
@@ -272,7 +273,7 @@ class Keeper(DatabaseKeeper):
         return ""
 
     def _promote(self, deadline: float) -> None:
-        election = Election(self._me, self._cluster, self._folder, self._fetch)
+        election = Election(self._me, self._cluster, self._folder, self._clock, self._fetch)
         self._pursue(deadline, lambda: self._try_promotion(election, deadline))
 
     def _try_promotion(self, election: Election, deadline: float) -> None:
@@ -358,4 +359,4 @@ def main() -> None:
         server.account.make_folder(given.notes_dir)
         server.account.make_folder(given.log_path.parent, 0o750)
         given.log_path.touch(0o640)
-        Keeper(server, Cluster(given), Clock()).run(requests)
+        Keeper(server, Cluster(given, clock=server.clock)).run(requests)

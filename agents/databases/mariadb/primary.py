@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final
@@ -42,6 +41,7 @@ class Primary:
         self.foreign = False
         self.watch = WriteWatch(server)
         self._server = server
+        self._clock = server.clock
         self._cluster = cluster
         self._donor = Donor(server)
         self._mode = Mode(server.given.replication)
@@ -54,14 +54,14 @@ class Primary:
         self._should_wait = bool(record.standbys) or self._mode is Mode.STRICT
         self._confirmed = ""
         self._inspected_s = self._swept_s = -INSPECT_S
-        self._flowed_s = self._admitted_s = time.monotonic()
+        self._flowed_s = self._admitted_s = self._clock.steady_s()
         if server.folder.life.inherited is None:  # An earlier version has promoted it.
             server.folder.note_life(server.folder.life._replace(inherited=seen.values["gtid_slave_pos"]))
 
     @property
     def is_blocked(self) -> bool:
         """Whether commits wait for longer than it takes to drop a standby."""
-        return time.monotonic() > self._flowed_s + self._server.given.standby_timeout
+        return self._clock.steady_s() > self._flowed_s + self._server.given.standby_timeout
 
     def close(self) -> None:
         self._donor.close()
@@ -97,8 +97,8 @@ class Primary:
         copies = any(each.wants_copy for each in pulses.values())
         self._admit(seen, refused=any(each.refused for each in pulses.values()), copies=copies)
         self._serve(seen, copies=copies)
-        if time.monotonic() > self._inspected_s + INSPECT_S:
-            self._inspected_s = time.monotonic()
+        if self._clock.steady_s() > self._inspected_s + INSPECT_S:
+            self._inspected_s = self._clock.steady_s()
             self._note_floor(record, seen, following)
             self._inspect(seen)
         self._note_doubts(seen)
@@ -121,7 +121,7 @@ class Primary:
 
     def _admit(self, seen: Seen, *, refused: bool, copies: bool) -> None:
         """See to it that a standby gets a connection. In strict mode only it can end the commits that hold them all."""
-        server, now_s = self._server, time.monotonic()
+        server, now_s = self._server, self._clock.steady_s()
         has_spare = self._mode is not Mode.STRICT or server.keep_spare(seen)
         if not (refused and self.is_blocked):
             self._admitted_s = now_s
@@ -142,7 +142,7 @@ class Primary:
     def _begin_era(self, view: View, record: ReplicationRecord, seen: Seen) -> None:
         server, self.source = self._server, None
         server.log("the binary log was reset or filtered, so its GTIDs no longer tell what the standbys have")
-        self._carry_out([Store(rules.begun_anew(record, int(time.time()))), WaitFor(())], view, record)
+        self._carry_out([Store(rules.begun_anew(record, int(self._clock.epoch_s()))), WaitFor(())], view, record)
         if not (seen.replicators or _has_outside_source(seen)):
             self._set_position(seen, "")  # A backup would have the higher numbers of the former era.
         server.folder.note_life(server.folder.life._replace(inherited="", unlogged=False))
@@ -166,7 +166,7 @@ class Primary:
 
     def _fit(self, seen: Seen, following: Mapping[str, Pulse], record: ReplicationRecord) -> dict[str, int]:
         """Return the standbys that keep up, with what each has applied."""
-        now_s, invited = time.monotonic(), self.pulse.invited
+        now_s, invited = self._clock.steady_s(), self.pulse.invited
         waiting = seen.is_on("Rpl_semi_sync_master_wait_sessions")
         writing = any(each.state.capitalize() in _COMMITTING and each.seconds for each in seen.clients)
         commits = Commits(seen.applied, seen.values["Rpl_semi_sync_master_yes_tx"], waiting, writing)
@@ -181,9 +181,9 @@ class Primary:
         invited, absent = self.pulse.invited, set(view.nodes) - view.present
         if not invited or self.foreign or any(each.obeys != self.pulse.invitation for each in pulses.values()):
             return False
-        if _confirmers(seen) > len(invited) and time.monotonic() > self._swept_s + INSPECT_S:
+        if _confirmers(seen) > len(invited) and self._clock.steady_s() > self._swept_s + INSPECT_S:
             # The sender for a lost node lives until TCP gives up.
-            self._swept_s, addresses = time.monotonic(), self._cluster.usable_addresses()
+            self._swept_s, addresses = self._clock.steady_s(), self._cluster.usable_addresses()
             wanted = {*invited, *(each for node in invited for each in addresses.get(node, ()))}
             senders = (each for each in seen.threads if each.user == REPLICATION)
             self._server.session.kill(*(each.id for each in senders if each.host.rpartition(":")[0] not in wanted))

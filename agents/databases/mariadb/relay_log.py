@@ -11,7 +11,6 @@ the server discard it. And either it was flushed, or the machine has not restart
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
@@ -24,6 +23,7 @@ from agents.databases.mariadb.relay_backlog import Event, RelayBacklog
 from agents.databases.mariadb.session import Session, SqlError
 from agents.keeper import files
 from agents.keeper.account import privileged
+from agents.keeper.clock import Clock
 
 NAME: Final = "vigil-relay"
 FLUSHED: Final = "flushed"
@@ -97,12 +97,12 @@ class Replay:
         self._reading: Iterator[None] | None = None
         self._first: Event | None = None
 
-    def read(self, session: Session) -> Gtids | None:
+    def read(self, session: Session, clock: Clock) -> Gtids | None:
         """Read some more of the log. Return the position after its replay; None until all is read."""
         self._reading = self._reading or self._read(session)
-        deadline = time.monotonic() + READ_S
+        deadline = clock.steady_s() + READ_S
         for _ in self._reading:
-            if time.monotonic() > deadline:
+            if clock.steady_s() > deadline:
                 return None
         backlog = self._backlog
         if backlog.is_detached or (backlog.has_holes and not self._intact):

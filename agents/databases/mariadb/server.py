@@ -8,7 +8,6 @@ import re
 import secrets
 import signal
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
@@ -24,6 +23,7 @@ from agents.databases.mariadb.required_settings import DURABLE, MARKED_EVENTS, W
 from agents.databases.mariadb.session import KEEPER, REPLICATION, SET_UP, TOO_MANY_CONNECTIONS, Seen, Session, SqlError
 from agents.keeper import files
 from agents.keeper.account import Account, privileged
+from agents.keeper.clock import Clock
 from agents.sdk import AgentFailure
 
 LOOK_S: Final = 0.02
@@ -74,20 +74,21 @@ def is_server(process: Path, data: Path) -> bool:
 class Server:
     """`options`: as they were at the last start."""
 
-    def __init__(self, given: Parameters) -> None:
+    def __init__(self, given: Parameters, clock: Clock | None = None) -> None:
         self.given = given
+        self.clock = clock or Clock()
         self.account = Account(given.user)
         self.folder = DataFolder(given)
         self.options = Options(given.config, given.bindir)
         self.relay_log = RelayLog(given.datadir)
-        self.disks = Disks(given.datadir, HUNG_TIMEOUTS * given.server_timeout)
+        self.disks = Disks(given.datadir, HUNG_TIMEOUTS * given.server_timeout, self.clock)
         self.connection: Session | None = None
         self._spare: Session | None = None
         self._child: subprocess.Popen[bytes] | None = None
         self._accounts: object = None
 
     def log(self, text: str) -> None:
-        files.log(self.given.log_path, text)
+        files.log(self.given.log_path, text, self.clock)
 
     def last_error(self) -> str:
         """Return the first error since the agent's last line in the log, as the end of a sentence."""
@@ -151,12 +152,12 @@ class Server:
 
     def stop(self, within_s: float) -> None:
         """End the server. It is killed after this time."""
-        deadline = time.monotonic() + within_s
+        deadline = self.clock.steady_s() + within_s
         if within_s and self.processes():
             self.shut_down(min(within_s / 2, CLOSE_S))
         while self.processes():
-            self.signal(signal.SIGTERM if time.monotonic() < deadline else signal.SIGKILL)
-            time.sleep(5 * LOOK_S if within_s else LOOK_S)
+            self.signal(signal.SIGTERM if self.clock.steady_s() < deadline else signal.SIGKILL)
+            self.clock.sleep(5 * LOOK_S if within_s else LOOK_S)
         self.disconnect()
         with suppress(AgentFailure, OSError):  # A stop must not fail.
             if self.relay_log.is_intact(self.folder.life):
@@ -165,7 +166,7 @@ class Server:
 
     def shut_down(self, within_s: float) -> None:
         """Seal the copy if that is possible, and begin the shutdown. No commit is acknowledged after this."""
-        deadline, promoted = time.monotonic() + within_s, self.folder.life.promoted
+        deadline, promoted = self.clock.steady_s() + within_s, self.folder.life.promoted
         try:
             seen = self.look()
             self.disks.look(seen.values["log_bin_basename"])
@@ -185,33 +186,33 @@ class Server:
                 os.kill(each, number)
 
     def _seal_primary(self, deadline: float) -> None:
-        self._await_confirmation(min(REJOIN_S, (deadline - time.monotonic()) / 2))
+        self._await_confirmation(min(REJOIN_S, (deadline - self.clock.steady_s()) / 2))
         while True:
             try:
                 self.session.query("SET GLOBAL read_only = 1")
                 self.session.query("FLUSH LOCAL TABLES WITH READ LOCK")  # It binds root, too.
                 break
             except SqlError:
-                if time.monotonic() > deadline:
+                if self.clock.steady_s() > deadline:
                     raise
                 self.session.end_clients()
         self.folder.note_life(self.folder.life._replace(promoted=False, sealed=self.look().applied))
 
     def _await_confirmation(self, within_s: float) -> None:
         """Let a standby end the commits that wait for it. It cannot connect while `read_only` waits for them."""
-        deadline, seen = time.monotonic() + within_s, self.look()
+        deadline, seen = self.clock.steady_s() + within_s, self.look()
         confirmed = seen.values["Rpl_semi_sync_master_yes_tx"]
-        while seen.is_on("Rpl_semi_sync_master_wait_sessions") and time.monotonic() < deadline:
-            time.sleep(LOOK_S)
+        while seen.is_on("Rpl_semi_sync_master_wait_sessions") and self.clock.steady_s() < deadline:
+            self.clock.sleep(LOOK_S)
             if (seen := self.look()).values["Rpl_semi_sync_master_yes_tx"] != confirmed:
                 return
 
     def _seal_standby(self, deadline: float) -> None:
         self.session.query("STOP SLAVE IO_THREAD")
         seen = self.look()
-        while seen.applied < seen.received and seen.applies and time.monotonic() < deadline:
+        while seen.applied < seen.received and seen.applies and self.clock.steady_s() < deadline:
             self.session.end_clients()
-            time.sleep(LOOK_S)
+            self.clock.sleep(LOOK_S)
             seen = self.look()
         self.seal(seen)
 
@@ -240,7 +241,7 @@ class Server:
             except SqlError as error:
                 if error.number != TOO_MANY_CONNECTIONS:
                     raise
-                time.sleep(LOOK_S)
+                self.clock.sleep(LOOK_S)
         return Session(life.socket, life.password, timeout_s)
 
     def keep_spare(self, seen: Seen) -> bool:
@@ -271,7 +272,7 @@ class Server:
             second.query("SET lock_wait_timeout = %s", int(self.given.server_timeout))
             locked = beside.submit(second.query, "FLUSH LOCAL TABLES WITH READ LOCK")
             while not (locked.done() or self.session.sees_locking(second.id)):
-                time.sleep(LOOK_S)
+                self.clock.sleep(LOOK_S)
             try:
                 if not locked.done():
                     self.session.end_clients(but=second.id)

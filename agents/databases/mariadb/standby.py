@@ -12,7 +12,6 @@ takes long or fails, and if a primary has answered since. That primary has all t
 from __future__ import annotations
 
 import os
-import time
 from typing import Final
 
 from agents.databases.mariadb import errant_gtids, gtids, plugins, required_settings, tls
@@ -50,6 +49,7 @@ class Standby:
         self.paused = self.refused = self.replaying = False
         self.problem = self.progress = ""
         self._server = server
+        self._clock = server.clock
         self._folder = server.folder
         self._threads: tuple[int, ...] = ()
         self._question = ""
@@ -75,7 +75,7 @@ class Standby:
     # --- looking
 
     def see(self, seen: Seen) -> None:
-        replica, now_s = seen.replica, time.monotonic()
+        replica, now_s = seen.replica, self._clock.steady_s()
         if not set(self._threads) & set(seen.replicators):  # A person may have changed anything meanwhile.
             self.source, self._question, self._answer = 0, "", None
         self._threads = seen.replicators
@@ -168,7 +168,7 @@ class Standby:
 
     def follow(self, seen: Seen, node: str, address: str, lead: Pulse) -> None:
         """Do one round beside a primary."""
-        due = time.monotonic() > self._tried_s + RETRY_S
+        due = self._clock.steady_s() > self._tried_s + RETRY_S
         connects = seen.replica.get("Slave_IO_Running") != "No" and seen.replica.get("Last_IO_Errno") != "1045"
         # The address changes when a link is cut. The server would go on trying the old one.
         is_aimed = seen.replica.get("Master_Host") == (self._server.given.certified.get(node) or address)
@@ -176,7 +176,7 @@ class Standby:
             self._leaving = None
             if due and not (seen.applies or self.paused):
                 self._count_error(seen, lead)
-                self._tried_s = time.monotonic()
+                self._tried_s = self._clock.steady_s()
                 self._server.resume_replay()
         elif (due or self.source not in (0, lead.server_id)) and self._leave(seen, lead):
             self._count_error(seen, lead)
@@ -189,8 +189,8 @@ class Standby:
             return True
         if seen.ids("Slave_IO"):
             session.query("STOP SLAVE IO_THREAD")
-        word, since_s = self._leaving = self._leaving or (os.urandom(6).hex(), time.monotonic())
-        if word not in lead.answered or time.monotonic() < since_s + self._server.given.standby_timeout:
+        word, since_s = self._leaving = self._leaving or (os.urandom(6).hex(), self._clock.steady_s())
+        if word not in lead.answered or self._clock.steady_s() < since_s + self._server.given.standby_timeout:
             if not self.kills_server:
                 self.apply(seen, urgent=True)
             return False
@@ -215,7 +215,7 @@ class Standby:
         """Discard the relay log, and stream from a server. A waiting commit is confirmed only when it arrives."""
         server, session, folder = self._server, self._server.session, self._folder
         server.log(f"following {address}")
-        self._tried_s = time.monotonic()
+        self._tried_s = self._clock.steady_s()
         session.query("STOP SLAVE IO_THREAD")
         seen = server.look()
         if seen.errant or (self.has_backlog(seen) and not self._leaving):
@@ -262,7 +262,7 @@ class Standby:
         self._server.set(rpl_semi_sync_slave_enabled=int(wanted))
         if self.streaming and seen.applies:
             self._server.session.query("START SLAVE IO_THREAD")
-            self._switched_s = time.monotonic()
+            self._switched_s = self._clock.steady_s()
         return False
 
     def apply(self, seen: Seen, *, urgent: bool = False) -> None:
@@ -270,16 +270,16 @@ class Standby:
         if seen.applies or seen.errant or not self.has_backlog(seen) or (self.paused and not urgent):
             self._replay = None
             return
-        if self._replay is None and time.monotonic() < self._applied_s + RETRY_S:
+        if self._replay is None and self._clock.steady_s() < self._applied_s + RETRY_S:
             return
-        self._applied_s = time.monotonic()
+        self._applied_s = self._clock.steady_s()
         if seen.replicators:
             self._server.resume_replay()
             return
         folder, session = self._folder, self._server.session
         replay, self._replay = self._replay, None  # After an error it begins again.
         replay = replay or Replay(self._server.relay_log, seen.state, intact=bool(folder.life.relay))
-        if (end := replay.read(session)) is None:
+        if (end := replay.read(session, self._clock)) is None:
             self._replay = replay
             return
         life = folder.life._replace(relayed=gtids.text_of(end))

@@ -25,7 +25,7 @@ class Tables:
 
     def __init__(self, server: Server) -> None:
         self.names: str | None = None
-        self.errand = BackgroundProbe(self._search, LOOK_S)
+        self.errand = BackgroundProbe(self._search, LOOK_S, server.clock)
         self._server = server
         self._changes: object = None
 

@@ -47,7 +47,7 @@ class WriteProbe:
         self.filters: dict[str, str] | None = None
         self.writing = 0, ""
         self.events: tuple[tuple[str, ...], tuple[str, ...]] | None = None
-        self.errand = BackgroundProbe(self._measure, PROBE_S)
+        self.errand = BackgroundProbe(self._measure, PROBE_S, server.clock)
         self._server = server
         self._failed = False
 

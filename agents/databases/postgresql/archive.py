@@ -13,7 +13,6 @@ import re
 import shlex
 import shutil
 import subprocess
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -34,6 +33,7 @@ class Backlog:
         self.path = server.given.notes_dir / "unarchived"
         self._status = self.path / "archive_status"
         self._server = server
+        self._clock = server.clock
         self._wal = server.folder.path / "pg_wal"
         self._link = self._wal / f"{SKIPPED}unarchived"
         self._job: tuple[Path, subprocess.Popen[bytes]] | None = None
@@ -45,13 +45,13 @@ class Backlog:
 
     def save(self) -> bool:
         """Copy some of the unarchived files. Return whether nothing is left to do."""
-        deadline = time.monotonic() + SHARE_S
+        deadline = self._clock.steady_s() + SHARE_S
         waiting, server = sorted(self._wal.glob("archive_status/*.ready")), self._server
         if waiting and server.connection is not None and server.query("SHOW archive_mode") == [["always"]]:
             return True  # A standby has an archiver of its own then.
         for ready in waiting:
             source, new = self._wal / ready.stem, self.path / ".new"
-            if time.monotonic() > deadline:
+            if self._clock.steady_s() > deadline:
                 return False
             self.path.mkdir(0o700, exist_ok=True)
             disk = shutil.disk_usage(self.path)
@@ -73,18 +73,22 @@ class Backlog:
             file, process = self._job
             if process.poll() is None:
                 return
-            self._job, self._not_before_s = None, time.monotonic() + RETRY_S if process.returncode else 0
+            self._job, self._not_before_s = None, self._clock.steady_s() + RETRY_S if process.returncode else 0
             if not process.returncode:
                 (self._status / f"{file.name}.ready").unlink(missing_ok=True)
                 file.unlink(missing_ok=True)
                 self._server.log(f"archived {file.name}")
                 if not self._saved():
                     self._link.unlink(missing_ok=True)
-        if time.monotonic() < self._not_before_s or self._server.connection is None or not (saved := self._saved()):
+        if (
+            self._clock.steady_s() < self._not_before_s
+            or self._server.connection is None
+            or not (saved := self._saved())
+        ):
             return
         [[command]] = self._server.query("SHOW archive_command")
         if command in ("", "(disabled)"):
-            self._not_before_s = time.monotonic() + RETRY_S
+            self._not_before_s = self._clock.steady_s() + RETRY_S
             return
         self._mark_ready(saved)
         words = {"%p": f"pg_wal/{self._link.name}/{saved[0].name}", "%f": saved[0].name, "%%": "%"}

@@ -8,7 +8,6 @@ it grows, and notes the doubt on the disk. A log that would not get the warning 
 from __future__ import annotations
 
 import gettext
-import time
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -35,6 +34,7 @@ _LOGGING: Final = """SELECT current_setting('lc_messages'),
 class CancelledCommits:
     def __init__(self, server: Server) -> None:
         self._server = server
+        self._clock = server.clock
         self._read: dict[Path, int] = {}
         self._language: str | None = None
         self._inspected_s = -INSPECT_S
@@ -58,8 +58,8 @@ class CancelledCommits:
     def inspect(self) -> None:
         """Ask the running primary whether its log would show such a commit, and in which language."""
         server = self._server
-        if server.given.keep_lost_writes and time.monotonic() > self._inspected_s + INSPECT_S:
-            [[self._language, readable]], self._inspected_s = server.query(_LOGGING), time.monotonic()
+        if server.given.keep_lost_writes and self._clock.steady_s() > self._inspected_s + INSPECT_S:
+            [[self._language, readable]], self._inspected_s = server.query(_LOGGING), self._clock.steady_s()
             self._is_blind = readable != "t"
 
     def in_last_term(self) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
@@ -36,6 +35,7 @@ class ConfigSync:
         self.applied = ""
         self.unsynced = ""
         self._server = server
+        self._clock = server.clock
         self._session: object = None
         self._hba = Path()
         self._inspected_s = 0.0
@@ -49,10 +49,11 @@ class ConfigSync:
         if is_new:
             self._hba, self._session = Path(server.query("SHOW hba_file")[0][0]), server.connection
         # Others write pg_hba.conf, too, and one of them may be at it.
-        if not hands_off and (is_new or is_settled(self._hba)) and server.settings.admit(self._hba, addresses):
+        may_write = not hands_off and (is_new or is_settled(self._hba, self._clock.epoch_s()))
+        if may_write and server.settings.admit(self._hba, addresses):
             server.reload()
-        if is_new or time.monotonic() > self._inspected_s + INSPECT_S:
-            self._inspected_s = time.monotonic()
+        if is_new or self._clock.steady_s() > self._inspected_s + INSPECT_S:
+            self._inspected_s = self._clock.steady_s()
             if not hands_off:
                 self._keep_settings()
             self._inspect()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
@@ -50,12 +49,13 @@ class Instance:
         self.backlog = Backlog(server)
         self.cancellations = CancelledCommits(server)
         self._server = server
+        self._clock = server.clock
         self._folder = server.folder
         self._me = server.given.node
         self._should_run = False
         self._start_error = ""
         self._shuns_archive = False
-        self._starting_until_s = time.monotonic() + START_S
+        self._starting_until_s = self._clock.steady_s() + START_S
         self._before_restart: Position | None = None
         self._replay = Replay(server.given.standby_timeout)
         self._rereading = Rereading(server.given.server_timeout)
@@ -67,7 +67,7 @@ class Instance:
 
     @property
     def is_starting(self) -> bool:
-        return not self.failure and time.monotonic() < self._starting_until_s
+        return not self.failure and self._clock.steady_s() < self._starting_until_s
 
     @property
     def has_run(self) -> bool:
@@ -92,7 +92,7 @@ class Instance:
         """
         self._limits = limits
         self.is_writable, self._should_run, self.failure = False, False, ""
-        self._before_restart, self._starting_until_s = end, time.monotonic() + START_S
+        self._before_restart, self._starting_until_s = end, self._clock.steady_s() + START_S
 
     def look(self, *, unwanted: bool = False) -> None:
         """`unwanted`: the operator has asked for a new copy."""
@@ -125,14 +125,14 @@ class Instance:
         folder, replay, position = self._folder, self._replay, seen.position
         if self._server.connection is None:
             hold = Hold.NO_WAL if self._should_run else Hold.PAUSE
-            replay.see(time.monotonic(), position.lsn, position.lsn, hold, unreplayed=False)
-            rereading = self._should_run and self._rereading.goes_on(time.monotonic(), position.lsn, ended=False)
+            replay.see(self._clock.steady_s(), position.lsn, position.lsn, hold, unreplayed=False)
+            rereading = self._should_run and self._rereading.goes_on(self._clock.steady_s(), position.lsn, ended=False)
             return copy._replace(stalled=replay.starved, full=folder.is_full(), rereading=rereading)
         # A server forgets at a restart what it has confirmed.
         known = self._confirmed.lsn if self._confirmed.timeline == position.timeline else 0
         self._confirmed = Position(position.timeline, received := max(known, seen.received))
         unreplayed = folder.has_unreplayed(position, received)
-        replay.see(time.monotonic(), position.lsn, received, seen.hold, unreplayed=unreplayed)
+        replay.see(self._clock.steady_s(), position.lsn, received, seen.hold, unreplayed=unreplayed)
         return copy._replace(
             stalled=replay.starved,
             hold=seen.hold,
@@ -142,7 +142,9 @@ class Instance:
             full=folder.is_full(),
             targeted=seen.targeted,
             drained=replay.drained,
-            rereading=self._rereading.goes_on(time.monotonic(), position.lsn, ended=seen.complete or replay.drained),
+            rereading=self._rereading.goes_on(
+                self._clock.steady_s(), position.lsn, ended=seen.complete or replay.drained
+            ),
         )
 
     def note_past(self) -> None:
@@ -287,7 +289,7 @@ class Instance:
     def start(self, how: Start, *, hurried: bool = False, limits: Mapping[str, int] | None = None) -> None:
         """Start a server that follows nobody. `limits`: the configured ones, if they were just read."""
         server, folder = self._server, self._folder
-        self._should_run, self._starting_until_s, self._start_error = True, time.monotonic() + START_S, ""
+        self._should_run, self._starting_until_s, self._start_error = True, self._clock.steady_s() + START_S, ""
         self.is_resting, self._replay = False, Replay(server.given.standby_timeout)
         self._rereading = Rereading(server.given.server_timeout)
         try:

@@ -31,7 +31,6 @@ from agents.databases.postgresql.server import Server
 from agents.databases.postgresql.wire import Connection
 from agents.databases.postgresql.write_probe import WriteProbe
 from agents.keeper import rules
-from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster, NotNow, View
 from agents.keeper.database_keeper import BROKEN, NOT_YET_WRITABLE, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, DatabaseKeeper
 from agents.keeper.election import ANSWER_S, Election
@@ -47,8 +46,8 @@ RESUME_S: Final = 5.0
 class Keeper(DatabaseKeeper):
     _given: Parameters
 
-    def __init__(self, server: Server, cluster: Cluster, clock: Clock) -> None:
-        super().__init__(server.given, cluster, server.folder, clock, server.log)
+    def __init__(self, server: Server, cluster: Cluster) -> None:
+        super().__init__(server.given, cluster, server.folder, server.clock, server.log)
         self._server = server
         self._instance = Instance(server)
         self._promotion = Promotion(server, cluster, self._instance)
@@ -303,7 +302,7 @@ class Keeper(DatabaseKeeper):
         return ""
 
     def _promote(self, deadline: float) -> None:
-        election = Election(self._me, self._cluster, self._server.folder, self._fetch)
+        election = Election(self._me, self._cluster, self._server.folder, self._clock, self._fetch)
         self._pursue(deadline, lambda: self._try_promotion(deadline, election))
 
     def _fetch(self, view: View, donor: str, address: str) -> None:
@@ -385,4 +384,4 @@ def main() -> None:
         server.account.make_folder(given.log_path.parent, 0o750)
         given.log_path.touch(0o640)
         server.settings.write_password()
-        Keeper(server, Cluster(given), Clock()).run(requests)
+        Keeper(server, Cluster(given, clock=server.clock)).run(requests)

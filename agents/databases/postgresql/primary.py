@@ -7,7 +7,6 @@ import hashlib
 import hmac
 import os
 import re
-import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
 from typing import Final, NamedTuple
@@ -90,6 +89,7 @@ class Primary:
         self._resumed = resumed
         self._inspected_s = -INSPECT_S
         self._server = server
+        self._clock = server.clock
         self._cluster = cluster
         self._logical = logical
         self._mode = Mode(given.replication)
@@ -99,12 +99,12 @@ class Primary:
         self._checkpoint: Connection | None = None
         self._marking = False
         self._reported_s = 0.0
-        self._flowed_s = time.monotonic()
+        self._flowed_s = self._clock.steady_s()
 
     @property
     def is_blocked(self) -> bool:
         """Whether commits wait for longer than it takes to drop a standby."""
-        return time.monotonic() > self._flowed_s + self._server.given.standby_timeout
+        return self._clock.steady_s() > self._flowed_s + self._server.given.standby_timeout
 
     def work(self, view: View, known: Knowledge, position: Position) -> bool:
         """Do one round. Return whether the next one should follow soon."""
@@ -128,7 +128,7 @@ class Primary:
         }
         self.encrypted = all(each.encrypted == "t" for each in senders.values()) if senders else None
         if (
-            time.monotonic() > self._reported_s + REPORT_S
+            self._clock.steady_s() > self._reported_s + REPORT_S
             or self.source is None
             or slots.keys() != {*self.source.slots}
         ):
@@ -181,8 +181,11 @@ class Primary:
 
     def _inspect(self, timeline: int) -> None:
         server, folder = self._server, self._server.folder
-        if self._mode is not Mode.ASYNC and time.monotonic() > self._inspected_s + INSPECT_S:
-            self.lowered, self._inspected_s = ", ".join(each for [each] in server.query(_LOWERED)), time.monotonic()
+        if self._mode is not Mode.ASYNC and self._clock.steady_s() > self._inspected_s + INSPECT_S:
+            self.lowered, self._inspected_s = (
+                ", ".join(each for [each] in server.query(_LOWERED)),
+                self._clock.steady_s(),
+            )
         alone = server.given.keep_lost_writes and (self._mode is Mode.ASYNC or bool(self.lowered))
         folder.note_past(promotion_origin.leading(folder.notes.past, timeline, lowered=alone, started=folder.started()))
 
@@ -205,13 +208,13 @@ class Primary:
     def _fit(self, position: Position, senders: Mapping[str, Slot], counted: Collection[str]) -> set[str]:
         flushed = {node: lsn_of(each.flushed) for node, each in senders.items() if each.state == "streaming"}
         flushed = {node: lsn for node, lsn in flushed.items() if node not in self._server.given.readers}
-        fit = self._pace.fit(time.monotonic(), position.lsn, flushed, counted)
+        fit = self._pace.fit(self._clock.steady_s(), position.lsn, flushed, counted)
         if self._waited is None or len(set(self._waited.names) - fit) <= self._waited.slack:
-            self._flowed_s = time.monotonic()
+            self._flowed_s = self._clock.steady_s()
         return fit
 
     def _offer(self, source: Source, segment_bytes: int) -> None:
-        last, now_s = self.source, time.monotonic()
+        last, now_s = self.source, self._clock.steady_s()
         same = last and (last.slots, last.checkpointed) == (source.slots, source.checkpointed)
         if not same or now_s > self._reported_s + REPORT_S:
             self.source, self._reported_s = source._replace(oldest=self._server.folder.oldest_lsn(segment_bytes)), now_s

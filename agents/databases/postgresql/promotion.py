@@ -6,7 +6,6 @@ a copy that cannot do it fails while the record is unchanged. `Promoting` has th
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from typing import Final
 
@@ -32,6 +31,7 @@ class Promotion(Promoting):
     def __init__(self, server: Server, cluster: Cluster, instance: Instance) -> None:
         super().__init__(server.given.node, cluster, server.folder, server.log)
         self._server = server
+        self._clock = server.clock
         self._folder = server.folder
         self._instance = instance
         self._fetching: tuple[float, int] | None = None
@@ -39,7 +39,7 @@ class Promotion(Promoting):
 
     def prepare(self, *, chosen: bool) -> None:
         """Raise NotNow until the copy has replayed all that it has confirmed, and Replaying while it gets on."""
-        instance, copy, now_s = self._instance, self._instance.copy, time.monotonic()
+        instance, copy, now_s = self._instance, self._instance.copy, self._clock.steady_s()
         if copy.position != self._moved[0]:
             self._moved = copy.position, now_s
         still_s = now_s - self._moved[1]
@@ -54,7 +54,7 @@ class Promotion(Promoting):
 
     def hurry(self) -> None:
         """End whatever holds the replay back."""
-        instance, now_s = self._instance, time.monotonic()
+        instance, now_s = self._instance, self._clock.steady_s()
         hold, lsn = instance.copy.hold, instance.copy.position.lsn if instance.copy.position else 0
         if hold is not Hold.ARCHIVE or self._fetching is None or self._fetching[1] != lsn:
             self._fetching = now_s, lsn
@@ -88,11 +88,11 @@ class Promotion(Promoting):
             instance.start(promotion_origin.Start.DIRECT)
         else:
             server.end_recovery()
-        began, nudge_s, restarted = time.monotonic(), 0.05, False
+        began, nudge_s, restarted = self._clock.steady_s(), 0.05, False
         while not ((seen := server.look()) and seen.writable):
-            if time.monotonic() > deadline or server.postmaster() is None:
+            if self._clock.steady_s() > deadline or server.postmaster() is None:
                 raise AgentFailure(f"PostgreSQL has not finished its promotion{server.last_error()}")
-            if time.monotonic() > began + nudge_s:
+            if self._clock.steady_s() > began + nudge_s:
                 server.reload()  # The recovery may sleep until its next attempt to connect.
                 if nudge_s > PATIENCE_S:
                     server.wake()
@@ -106,7 +106,7 @@ class Promotion(Promoting):
             elif seen and restarted:
                 server.end_recovery()  # A start removes the request.
                 restarted = False
-            time.sleep(LOOK_S)
+            self._clock.sleep(LOOK_S)
         self._folder.forbid_writable_start()
 
     def _succeeded(self, past: Past) -> Past | None:

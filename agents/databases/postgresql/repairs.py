@@ -37,7 +37,8 @@ class Repairs(BackgroundRepair):
     """`rewinds`: attempts so far."""
 
     def __init__(self, server: Server) -> None:
-        super().__init__(server.folder, server.account, server.given.notes_dir / "repair.log", server.log)
+        output = server.given.notes_dir / "repair.log"
+        super().__init__(server.folder, server.account, output, server.clock, server.log)
         self.rewinds = 0
         self._server = server
         self._folder = server.folder

@@ -6,7 +6,6 @@ import os
 import re
 import signal
 import subprocess
-import time
 from collections.abc import Collection, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
@@ -22,6 +21,7 @@ from agents.databases.postgresql.settings import Settings
 from agents.databases.postgresql.wire import Connection, SqlError
 from agents.keeper import files
 from agents.keeper.account import Account
+from agents.keeper.clock import Clock
 from agents.keeper.facts import Hold, Position
 from agents.keeper.files import last_lines, read
 from agents.sdk import AgentFailure
@@ -76,8 +76,9 @@ class Seen(NamedTuple):
 class Server:
     """Use it while `account` is acting."""
 
-    def __init__(self, given: Parameters) -> None:
+    def __init__(self, given: Parameters, clock: Clock | None = None) -> None:
         self.given = given
+        self.clock = clock or Clock()
         self.account = Account(given.user)
         self.folder = DataFolder(given, self.account)
         self.settings = Settings(given)
@@ -92,7 +93,7 @@ class Server:
         self._replayed: Position | None = None
 
     def log(self, text: str) -> None:
-        files.log(self.given.log_path, text)
+        files.log(self.given.log_path, text, self.clock)
 
     # --- processes
 
@@ -204,12 +205,12 @@ class Server:
         self.disconnect()
         if limit_s > 0 and self.begin_shutdown() and not self._ends(PATIENCE_S):
             self.wake()
-            deadline = time.monotonic() + limit_s - PATIENCE_S
-            while time.monotonic() < deadline and not self.waits_in_vain():
+            deadline = self.clock.steady_s() + limit_s - PATIENCE_S
+            while self.clock.steady_s() < deadline and not self.waits_in_vain():
                 self._ends(PATIENCE_S / 4)
-        deadline = time.monotonic() + IMMEDIATE_S
-        while self._send_all(signal.SIGQUIT if time.monotonic() < deadline else signal.SIGKILL, signal.SIGCONT):
-            time.sleep(5 * LOOK_S)
+        deadline = self.clock.steady_s() + IMMEDIATE_S
+        while self._send_all(signal.SIGQUIT if self.clock.steady_s() < deadline else signal.SIGKILL, signal.SIGCONT):
+            self.clock.sleep(5 * LOOK_S)
         self._ends(IMMEDIATE_S)
 
     def waits_in_vain(self) -> bool:
@@ -267,11 +268,11 @@ class Server:
         return bool(found)
 
     def _ends(self, limit_s: float) -> bool:
-        deadline = time.monotonic() + limit_s
+        deadline = self.clock.steady_s() + limit_s
         while self.postmaster() is not None:
-            if time.monotonic() > deadline:
+            if self.clock.steady_s() > deadline:
                 return False
-            time.sleep(LOOK_S)
+            self.clock.sleep(LOOK_S)
         return True
 
     def last_error(self) -> str:
@@ -333,10 +334,10 @@ class Server:
         if self.connection is None and "starting" in read(self.folder.path / "postmaster.pid").split()[-1:]:
             return None  # Each attempt would be an error in the log.
         try:
-            if time.monotonic() > self._knocked_s + KNOCK_S:
+            if self.clock.steady_s() > self._knocked_s + KNOCK_S:
                 # A demotion waits for this round, so a server that already hangs gets little time.
                 wire.knock(self._socket, PATIENCE_S if self._hangs else self.given.server_timeout)
-                self._knocked_s, self._hangs = time.monotonic(), False
+                self._knocked_s, self._hangs = self.clock.steady_s(), False
             [[replayed, received, timeline, written, file, waits, target]] = self.query(_LOOK)
             if written:
                 return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
@@ -355,9 +356,9 @@ class Server:
             if error.state.startswith("28") and self.settings.admit_keeper(Path(self.configured("hba_file"))):
                 self.log(f"added a line for {self.given.user} to pg_hba.conf, because {error}")
                 self.reload()
-                self._admitted_s = time.monotonic()
-            if error.state.startswith("28") and time.monotonic() < self._admitted_s + PATIENCE_S:
-                time.sleep(5 * LOOK_S)
+                self._admitted_s = self.clock.steady_s()
+            if error.state.startswith("28") and self.clock.steady_s() < self._admitted_s + PATIENCE_S:
+                self.clock.sleep(5 * LOOK_S)
                 return self.look()
             raise
 

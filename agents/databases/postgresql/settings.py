@@ -8,7 +8,6 @@ from __future__ import annotations
 import ipaddress
 import re
 import shutil
-import time
 import zlib
 from collections.abc import Collection, Iterable, Mapping
 from functools import lru_cache
@@ -152,8 +151,8 @@ def _changed(text: str, values: tuple[tuple[str, str], ...], removed: frozenset[
     return None if sorted(wanted) == sorted(lines) else wanted
 
 
-def is_settled(path: Path) -> bool:
-    return path.exists() and abs(time.time() - path.stat().st_mtime) >= SETTLED_S
+def is_settled(path: Path, now_s: float) -> bool:
+    return path.exists() and abs(now_s - path.stat().st_mtime) >= SETTLED_S
 
 
 def list_text(names: tuple[str, ...], slack: int = 0) -> str:

@@ -8,7 +8,6 @@ probe waits for is the reason. A lock or a standby is only reported. A disk is a
 from __future__ import annotations
 
 import threading
-import time
 from contextlib import closing, suppress
 from typing import Final, NamedTuple
 
@@ -71,8 +70,8 @@ def obstacle_of(wait: str, *, committing: bool) -> WriteFailure:
 class _Probe:
     """One login, and perhaps one commit. `error`: why it has failed."""
 
-    def __init__(self, connection: Connection, statement: str) -> None:
-        self.began_s = time.monotonic()
+    def __init__(self, connection: Connection, statement: str, now_s: float) -> None:
+        self.began_s = now_s
         self.committing = False
         self.error = ""
         self.connection = connection
@@ -114,7 +113,7 @@ class WriteProbe:
 
     def look(self, flushed: int) -> None:
         """`flushed`: the end of the WAL. A disk that is only slow moves it."""
-        now_s = time.monotonic()
+        now_s = self._server.clock.steady_s()
         if now_s < self._looked_s + LOOK_S:
             return
         self._looked_s, full = now_s, self._server.folder.disk_problems()
@@ -141,7 +140,7 @@ class WriteProbe:
                 return obstacle_of(wait, committing=probe.committing)
         elif crowded != "t" and (probe is None or now_s > probe.began_s + PROBE_S):
             statement = _COMMIT.format(server.given.replication_user) if age_s else ""
-            self._probe = _Probe(server.begin_login(_NAME), statement)
+            self._probe = _Probe(server.begin_login(_NAME), statement, now_s)
         if crowded == "t":
             return WriteFailure(_NO_CONNECTION)
         return WriteFailure(self._error)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import os
 import re
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
@@ -138,7 +137,7 @@ class Fetcher:
                 self.cramped = error
 
     def _transfer(self, batch: list[Entry], staged: str) -> None:
-        began, filled = time.monotonic(), self._modern and sparse_files.is_sparse(batch[0])
+        began, filled = self._copy.clock.steady_s(), self._modern and sparse_files.is_sparse(batch[0])
         if filled:
             self._link.send(fetch=[], sparse=batch[0].name)
             if cause := sparse_files.receive(self._link, batch[0], staged):
@@ -177,5 +176,5 @@ class Fetcher:
             self.flaw = f"has not got all attributes of a file: {complaint}"
 
     def _fail(self, name: str, cause: str, began: float | None = None) -> None:
-        now = time.monotonic()
+        now = self._copy.clock.steady_s()
         self._failures.add(name, cause, self._since, now, now - (began or now))

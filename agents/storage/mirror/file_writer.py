@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import errno
 import os
-import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cached_property
@@ -54,7 +53,7 @@ class Placer:
 
     @cached_property
     def shelves(self) -> Trash:
-        return Trash(self._copy.scope, self._copy.home)  # An idle round needs none.
+        return Trash(self._copy.scope, self._copy.home, self._copy.clock.epoch_s)  # An idle round needs none.
 
     def install(self, entries: Sequence[Entry], staged: str, tick: int) -> dict[str, str]:
         """Move received files to their places, folders first.
@@ -110,7 +109,7 @@ class Placer:
 
     def remove(self, entries: Sequence[Entry]) -> dict[str, str]:
         """Remove files of one root, and their folders, which come first. Return those that stay, with the cause."""
-        copy, causes, began_s = self._copy, {}, time.time()
+        copy, causes, began_s = self._copy, {}, self._copy.clock.epoch_s()
         with copy.lock:
             rows = {each.name: copy.ledger.row(each.name) for each in entries}
             copy.received(dict.fromkeys(rows))
@@ -127,7 +126,7 @@ class Placer:
             if binned:
                 root = copy.scope.root_of(entries[0].name)
                 left = copy.ledger.count_files(root)
-                mass = copy.deletions.count(root, left + binned, left, began_s, time.time())
+                mass = copy.deletions.count(root, left + binned, left, began_s, self._copy.clock.epoch_s())
                 if mass and self.shelves.hold(mass):
                     copy.mass_deletions.append(mass)
         return causes

@@ -8,13 +8,13 @@ from __future__ import annotations
 import os
 import socket
 import threading
-import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from agents.common.foreign_text import printable
+from agents.keeper.clock import Clock
 from agents.storage.mirror import database_watch, trash
 from agents.storage.mirror.agent import Folders
 from agents.storage.mirror.clock_jumps import ClockJumps
@@ -35,11 +35,11 @@ MAX_LOG_BYTES: Final = 1 << 20
 class MirrorHost:
     """`aside`: the places with files that a person has to decide about. `bell` has input when a round is due."""
 
-    def __init__(self, given: Folders, members: Members) -> None:
-        self._given, self.service = given, Service(given)
+    def __init__(self, given: Folders, members: Members, clock: Clock) -> None:
+        self._given, self._clock, self.service = given, clock, Service(given, clock)
         units = given.units.split()
-        self.copy = LocalCopy(given.scope, members.home, given.compare_every, self.service.changed, units)
-        self.witnesses = StoppedPeers(partial(members.examine, given.scope, units))
+        self.copy = LocalCopy(given.scope, members.home, given.compare_every, self.service.changed, units, clock)
+        self.witnesses = StoppedPeers(partial(members.examine, given.scope, units), clock)
         self.aside = ""
         self.bell = os.eventfd(0)
         self._certificates = Certificates(members.key_file, given.node)
@@ -66,7 +66,7 @@ class MirrorHost:
             if path.stat().st_size > MAX_LOG_BYTES:
                 path.write_bytes(path.read_bytes()[-MAX_LOG_BYTES // 2 :].partition(b"\n")[2])
         with suppress(OSError):
-            self._given.log(printable(f"{time.strftime('%F %T %Z')} {self._given.node} {text}"))
+            self._given.log(printable(f"{self._clock.local_text('%F %T %Z')} {self._given.node} {text}"))
 
     def _listen(self) -> socket.socket:
         if socket.has_dualstack_ipv6():
@@ -78,19 +78,19 @@ class MirrorHost:
             watch = database_watch.DatabaseWatch(self.copy, feed)
             while True:
                 with suppress(OSError):
-                    watch.look(time.monotonic())
-                time.sleep(database_watch.LOOK_S)
+                    watch.look(self._clock.steady_s())
+                self._clock.sleep(database_watch.LOOK_S)
 
     def _tend_shelves(self) -> None:
         copy = self.copy
-        jumps = ClockJumps(copy.home / "clock", time.time(), time.monotonic())
+        jumps = ClockJumps(copy.home / "clock", self._clock.epoch_s(), self._clock.steady_s())
         while True:
             with suppress(OSError):
-                found = trash.Trash(copy.scope, copy.home)
-                copy.rotations.review(found, time.monotonic(), repairing=bool(copy.edits))
+                found = trash.Trash(copy.scope, copy.home, self._clock.epoch_s)
+                copy.rotations.review(found, self._clock.steady_s(), repairing=bool(copy.edits))
                 existing = found.existing()
                 self.aside = ", ".join(found.with_files_aside(copy.rotations.hides, existing))
-                skipped_s = jumps.skipped_s(now_s := time.time(), time.monotonic())
+                skipped_s = jumps.skipped_s(now_s := self._clock.epoch_s(), self._clock.steady_s())
                 for each in existing:
                     trash.tidy(each, now_s=now_s, skipped_s=skipped_s)
-            time.sleep(SHELVES_S)
+            self._clock.sleep(SHELVES_S)

@@ -12,12 +12,12 @@ import select
 import sys
 import termios
 import threading
-import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from agents.common.linux import inotify
+from agents.keeper.clock import Clock
 from agents.storage.mirror import tree
 from agents.storage.mirror.scope import Scope, is_within, parent_of
 
@@ -73,7 +73,8 @@ class Feed:
 class Journal:
     """`blind`: why some folders are not watched. `last_removal`: when a file was last deleted."""
 
-    def __init__(self, scope: Scope) -> None:
+    def __init__(self, scope: Scope, clock: Clock) -> None:
+        self._clock = clock
         self.tick, self.blind, self.last_removal = 0, "", 0.0
         self._scope = scope
         self._lock = threading.RLock()
@@ -136,7 +137,7 @@ class Journal:
         """Tell all readers about a change."""
         with self._lock:
             self.tick += 1
-            change = Change(self.tick, time.monotonic(), events, bool(events & inotify.CLOSE_WRITE))
+            change = Change(self.tick, self._clock.steady_s(), events, bool(events & inotify.CLOSE_WRITE))
             if origin:
                 change = change._replace(origins=frozenset((origin,)))
             for feed in self._feeds:
@@ -157,7 +158,7 @@ class Journal:
     def _listen(self) -> None:
         while self._end not in select.select([self._descriptor, self._end], [], [])[0]:
             self.drain()
-            time.sleep(GATHER_S)
+            self._clock.sleep(GATHER_S)
 
     def _take_in(self, number: int, part: str, events: int, cookie: int) -> None:
         if events & inotify.OVERFLOW or (events & inotify.UNMOUNT and number in self._folders):
@@ -183,7 +184,7 @@ class Journal:
         if events & (_ARRIVES | _LEAVES) and name not in self._scope.roots:
             self.mark(parent_of(name))
         if events & inotify.DELETE:
-            self.last_removal = time.monotonic()
+            self.last_removal = self._clock.steady_s()
         if events & inotify.IS_FOLDER and events & inotify.MOVED_FROM:
             self._forget([number for number, each in self._folders.items() if is_within(each, name)])
         # If two folders are exchanged, the other one has arrived before this one is said to leave.

@@ -513,6 +513,7 @@ def main() -> None:
     threading.excepthook = _end_all
     given = Folders()
     given.keep_values()
-    members = Members(given)
+    clock = Clock()
+    members = Members(given, clock=clock)
     requests = listen(given)
-    Keeper(given, members, MirrorHost(given, members), Clock()).run(requests)
+    Keeper(given, members, MirrorHost(given, members, clock), clock).run(requests)

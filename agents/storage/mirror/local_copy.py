@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import secrets
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
@@ -17,6 +16,7 @@ from typing import Any, Final
 
 from agents.common.foreign_text import escape_path
 from agents.common.formats.mirror_attributes import Overruled
+from agents.keeper.clock import Clock
 from agents.storage.mirror import local_edits, mounts, rules, scan, tree
 from agents.storage.mirror.journal import Journal
 from agents.storage.mirror.ledger import Ledger
@@ -55,13 +55,20 @@ class LocalCopy:
     """
 
     def __init__(
-        self, scope: Scope, home: Path, compare_s: float, changed: Callable[[str], None], units: Sequence[str] = ()
+        self,
+        scope: Scope,
+        home: Path,
+        compare_s: float,
+        changed: Callable[[str], None],
+        units: Sequence[str] = (),
+        clock: Clock | None = None,
     ) -> None:
+        self.clock = clock or Clock()
         self.scope, self.home, self.compare_s, self._changed, self._units = scope, home, compare_s, changed, units
         self._parts = ExitStack()
         self.ledger = Ledger(home / "ledger")
         self._parts.callback(self.ledger.close)
-        self.journal = Journal(scope)
+        self.journal = Journal(scope, self.clock)
         self._parts.callback(self.journal.close)
         self._feed = self._parts.enter_context(self.journal.feed())
         self.notes = self._saved = self.ledger.notes()
@@ -135,7 +142,7 @@ class LocalCopy:
         if self.notes._replace(**values) == self.notes == self._saved:  # Another thread may wait for a frozen disk.
             return
         with self._noting, suppress(OSError):
-            self.notes = rules.noted(self.notes, values, time.time())
+            self.notes = rules.noted(self.notes, values, self.clock.epoch_s())
             if self.notes != self._saved:
                 self.ledger.save(self.notes)
                 self._saved = self.notes
@@ -145,7 +152,7 @@ class LocalCopy:
         with self.lock:
             self._begin_term(version, rules.inherited(self.notes, self.health, version))
             self.evidence = Evidence(Health.SOUND)
-            self._compared = max(self._compared, time.monotonic() - max(0, self.compare_s - START_S))
+            self._compared = max(self._compared, self.clock.steady_s() - max(0, self.compare_s - START_S))
             self._feed.news.set()
 
     def resign(self) -> None:
@@ -210,13 +217,13 @@ class LocalCopy:
     def _keep(self) -> None:
         while not self._closed.is_set():
             try:
-                due = time.monotonic() - self._compared > (BLIND_S if self.journal.blind else self.compare_s)
+                due = self.clock.steady_s() - self._compared > (BLIND_S if self.journal.blind else self.compare_s)
                 if due and self.journal.blind:
                     self.journal.watch_all()
                 self.settle(fully=due and bool(self.term or self.journal.blind))  # A spare compares with its source.
-                unfollowed = self.term and time.monotonic() > self.followed_until
-                if unfollowed and abs(time.time() - self.notes.served_s) > SERVED_S:
-                    self.note(served_s=time.time())
+                unfollowed = self.term and self.clock.steady_s() > self.followed_until
+                if unfollowed and abs(self.clock.epoch_s() - self.notes.served_s) > SERVED_S:
+                    self.note(served_s=self.clock.epoch_s())
                 self.problem = ""
             except OSError as error:
                 self.problem = str(error)
@@ -230,7 +237,7 @@ class LocalCopy:
         self.term = secrets.token_hex(6)
 
     def _find_ground(self) -> None:
-        now_s, ground = time.time(), mounts.ground_of(self.scope)
+        now_s, ground = self.clock.epoch_s(), mounts.ground_of(self.scope)
         if ground != self._ground:
             self.unmounted = mounts.needed(self.scope, self.notes.mounts, self.ledger)
             if self.unmounted:
@@ -277,7 +284,7 @@ class LocalCopy:
         self.ledger.sums()  # The first call is slow, and must not fall into a planned move.
         if known != self.ledger.count():
             yield from (name for name in self.ledger.names() if not (self.scope.has(name) and tree.look(name)))
-        self._compared = time.monotonic()
+        self._compared = self.clock.steady_s()
 
     def _compare(self, names: Iterable[str]) -> list[tuple[str, Entry | None, Row | None]]:
         found = ((name, tree.look(name) if self.scope.has(name) else None, self.ledger.row(name)) for name in names)

@@ -15,7 +15,6 @@ from __future__ import annotations
 import socket
 import sys
 import threading
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NamedTuple
@@ -123,7 +122,7 @@ class Taker:
         self.errors: dict[str, str] = {}
         self._copy, self._user, self._log = copy, user, log
         self._done: dict[str, Peer] = {}
-        self._heard, self._fetching, self._failures = time.monotonic(), False, 0
+        self._heard, self._fetching, self._failures = self._copy.clock.steady_s(), False, 0
         self._caller = Caller(certificates)
         self._thread = threading.Thread(target=self._keep, daemon=True)
         self._thread.start()
@@ -135,7 +134,7 @@ class Taker:
     @property
     def gets_on(self) -> bool:
         """Whether files may still arrive, so that a promotion has to wait."""
-        alive = self._fetching or time.monotonic() - self._heard < SILENT_S
+        alive = self._fetching or self._copy.clock.steady_s() - self._heard < SILENT_S
         return bool(self.pending) and alive and self._failures < MAX_ATTEMPTS
 
     def close(self) -> None:
@@ -156,7 +155,7 @@ class Taker:
                 self._hear()
 
     def _hear(self) -> None:
-        self._heard = time.monotonic()
+        self._heard = self._copy.clock.steady_s()
 
     def _take(self, link: Link, peer: Peer) -> None:
         copy, following = self._copy, self._copy.notes.following

@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 import shlex
 import threading
-import time
 from typing import Final
 from xml.etree import ElementTree
 
 from agents.common.foreign_text import unescape_path
+from agents.keeper.clock import Clock
 from agents.sdk import AgentFailure
 from agents.sdk.agent import cluster_tool
 from agents.storage.mirror.agent import Folders
@@ -25,7 +25,8 @@ TRUST_S: Final = 2.0
 class Service:
     """`failure`: why the last reload has failed."""
 
-    def __init__(self, given: Folders) -> None:
+    def __init__(self, given: Folders, clock: Clock) -> None:
+        self._clock = clock
         self._given, self.failure = given, ""
         self._triggers = list(map(unescape_path, shlex.split(given.reload_on)))
         self._due: float | None = None
@@ -42,13 +43,13 @@ class Service:
 
     def changed(self, name: str) -> None:
         if any(is_within(name, each) for each in self._triggers):
-            self._due = time.monotonic() + CALM_S
+            self._due = self._clock.steady_s() + CALM_S
 
     def tend(self, *, promoted: bool) -> None:
         """Begin a reload that is due."""
         if not promoted:
             self._due, self.failure = None, ""
-        elif self._due and time.monotonic() > self._due and not (self._reloading and self._reloading.is_alive()):
+        elif self._due and self._clock.steady_s() > self._due and not (self._reloading and self._reloading.is_alive()):
             self._due, self._reloading = None, threading.Thread(target=self._reload, daemon=True)
             self._reloading.start()
 
@@ -71,12 +72,12 @@ class Service:
             self.failure = str(error)
 
     def _is_unmanaged(self) -> bool:
-        if time.monotonic() - self._asked > TRUST_S:
+        if self._clock.steady_s() - self._asked > TRUST_S:
             try:
                 text = self._given.run(cluster_tool("crm_mon"), "--inactive", "--output-as=xml", timeout_s=LIMIT_S)
                 own = (each for each in ElementTree.fromstring(text).iter() if each.get("id") == self._given.service)
             except (AgentFailure, ElementTree.ParseError) as error:
                 raise OSError(f"the cluster does not answer: {error}") from None
             self._unmanaged = any(each.get("managed") == "false" for top in own for each in top.iter("resource"))
-            self._asked = time.monotonic()
+            self._asked = self._clock.steady_s()
         return self._unmanaged

@@ -17,7 +17,6 @@ from __future__ import annotations
 
 import math
 import socket
-import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -75,7 +74,7 @@ class Source:
     ) -> None:
         self.copy, self.members, self.wake, self.final = copy, members, wake, False
         self.max_lag_s: float = MAX_LAG_S
-        self._began = time.monotonic()
+        self._began = self.copy.clock.steady_s()
         self._spares: dict[str, Standing] = {}
         self._server = Server(listener, certificates, self._serve)
 
@@ -93,7 +92,7 @@ class Source:
         return self._spares.setdefault(node, Standing(self._began))
 
     def progress(self) -> dict[str, Progress]:
-        now, known, found = time.monotonic(), set(self.copy.notes.stores), {}
+        now, known, found = self.copy.clock.steady_s(), set(self.copy.notes.stores), {}
         for node in self.members:
             each = self.standing(node)
             ages = (
@@ -154,7 +153,7 @@ class _Session:
                 standing.lacking = lacking
             if request["reached"] and tick is not None and lacking <= standing.lacking:
                 if self._catching_up or tick != standing.tick:
-                    standing.heard = time.monotonic()
+                    standing.heard = self._copy.clock.steady_s()
                 news = self._catching_up or (self._source.final and tick != standing.tick)
                 standing.owed = self._owed
                 standing.as_of, standing.tick, self._catching_up = as_of, tick, False
@@ -163,15 +162,15 @@ class _Session:
 
     def _round(self, wishes: list[str]) -> tuple[float, int | None]:
         """Return the time and the tick that the spare has reached if it has no more wishes."""
-        asked = time.monotonic()
+        asked = self._copy.clock.steady_s()
         if not all(map(self._scope.has, wishes)):
             raise ValueError("a wish is outside the configured paths")
         self._journal.put_back(self._feed, dict.fromkeys(wishes, Change(_WISHED, asked)))
         if not (wishes or self._feed.gap or (self._listing and self._catching_up)):
             patience_s = GATHER_S if self._source.final and self._deferred else IDLE_S
             if self._feed.news.wait(patience_s + GATHER_S):
-                time.sleep(GATHER_S)
-        page, began = self._page(), time.monotonic()
+                self._copy.clock.sleep(GATHER_S)
+        page, began = self._page(), self._copy.clock.steady_s()
         (self._changes, tick), self._deferred, self._moved_open = self._journal.take(self._feed), {}, set()
         found = {name: self._look(name) for name in self._changes}
         offered = self._offer(found, page)
@@ -240,7 +239,7 @@ class _Session:
         owed = renames.former_names(origins, {*self._deferred, *self._refused})
         for name in (owed | renames.former_names(origins, files)) & offered.keys():
             # The limit keeps a name from starving that is rotated in each round. Swapped names cannot wait at all.
-            patient = name in owed or time.monotonic() - self._changes[name].since < REMOVAL_S
+            patient = name in owed or self._copy.clock.steady_s() - self._changes[name].since < REMOVAL_S
             if patient and name not in renames.former_names(origins, [name]):
                 self._deferred[name] = self._changes[name]
                 del offered[name]
@@ -305,16 +304,16 @@ class _Session:
         gap = self._feed.gap
         if gap:
             self._feed.gap, self._catching_up = False, True
-        first = gap or (self._listing is None and time.monotonic() - self._compared > self._copy.compare_s)
+        first = gap or (self._listing is None and self._copy.clock.steady_s() - self._compared > self._copy.compare_s)
         if first:
             self._journal.drain()  # After an overflow, this waits for the new watches.
             self._listing = tree.walk(self._scope)
         if self._listing is None:
             return {}
         entries = list(islice(self._listing, PAGE))
-        self._standing.heard = time.monotonic()
+        self._standing.heard = self._copy.clock.steady_s()
         if len(entries) < PAGE:
-            self._listing, self._compared = None, time.monotonic()
+            self._listing, self._compared = None, self._copy.clock.steady_s()
         return {"page": entries, "seen": list(map(self._seen, entries)), "first": first, "last": self._listing is None}
 
     def _seen(self, entry: Entry) -> tuple[str, int]:
@@ -327,11 +326,11 @@ class _Session:
     def _is_overdue(self, name: str) -> bool:
         change = self._changes[name]
         limit_s = WISHED_OPEN_S if change.tick == _WISHED and self._catching_up else self._open_s
-        return self._source.final or name in self._moved_open or time.monotonic() - change.since > limit_s
+        return self._source.final or name in self._moved_open or self._copy.clock.steady_s() - change.since > limit_s
 
     def _waits(self, entry: Entry) -> bool:
         name, change = entry.name, self._changes[entry.name]
-        recent = entry.kind == tree.FILE and time.time() - entry.ctime_ns / 1e9 < OPEN_S
+        recent = entry.kind == tree.FILE and self._copy.clock.epoch_s() - entry.ctime_ns / 1e9 < OPEN_S
         if recent and not change.closed and not self._is_overdue(name) and tree.has_writer(name):
             if change.origins:  # The application looks for it at the new place from now on.
                 self._moved_open.add(name)
@@ -350,7 +349,7 @@ class _Session:
             if not (sparse_files.is_sparse(each) and self._is_spoilt(each, tree.look(each.name)))
         )
         complaint = rsync.send(self._link, (each.name for each in sent))
-        _flush(entries)
+        _flush(entries, self._copy.clock.epoch_s())
         after = [tree.look(each.name) for each in entries]
         self._journal.drain()
         spoilt, grown = [], {}
@@ -363,7 +362,7 @@ class _Session:
                     spoilt.append(name)
                     self._deferred[name] = self._changes[name]
         if len(spoilt) < len(entries):
-            self._standing.heard = time.monotonic()
+            self._standing.heard = self._copy.clock.steady_s()
         self._tell(spoilt=spoilt, grown=grown, complaint=complaint)
 
     def _is_spoilt(self, entry: Entry, now: Entry | None) -> bool:
@@ -378,17 +377,17 @@ class _Session:
 
     def _is_unfinished(self, name: str) -> bool:
         """Return whether a missing file waits for the rest of a removal, or for its next change."""
-        now = time.monotonic()
+        now = self._copy.clock.steady_s()
         unfinished = now - self._journal.last_removal < QUIET_S or name in self._feed.pending or self._has_moved(name)
         return unfinished and now - self._changes[name].since < REMOVAL_S and not self._source.final
 
 
-def _flush(entries: Iterable[Entry]) -> None:
+def _flush(entries: Iterable[Entry], now_s: float) -> None:
     """Bring fresh files to this node's disk, before a spare takes them.
 
     The application need not do that. A power cut could then leave the right size and times with older content, and
     this node could serve that file again beside a spare with the whole one.
     """
-    since_ns = (time.time() - WRITEBACK_S) * 1e9
+    since_ns = (now_s - WRITEBACK_S) * 1e9
     with suppress(OSError):  # With a failing disk, the spare needs the files all the more.
         file_writer.flush([each.name for each in entries if each.kind == tree.FILE and each.ctime_ns > since_ns])

@@ -7,7 +7,6 @@ import math
 import ssl
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
@@ -114,7 +113,7 @@ class Spare:
     def _keep(self) -> None:
         rest_s, attempt = 0.0, 0
         while not self._caller.ended.wait(rest_s):
-            before, began = self.as_of, time.monotonic()
+            before, began = self.as_of, self.copy.clock.steady_s()
             try:
                 self.check_unused()
                 self._follow(*self.addresses[attempt % len(self.addresses)])
@@ -122,7 +121,7 @@ class Spare:
                 self.error, attempt = error, attempt + 1
             rest_s = RETRY_S if self.as_of != before else min(MAX_RETRY_S, 2 * rest_s + RETRY_S)
             if self.is_full and self.as_of == before:
-                rest_s += min(MAX_REST_S, REST * (time.monotonic() - began))
+                rest_s += min(MAX_REST_S, REST * (self.copy.clock.steady_s() - began))
 
     def _follow(self, host: str, port: int) -> None:
         self._dialled = host, port
@@ -154,7 +153,7 @@ class _Session:
         self._cramped: trash.NoRoom | None = None
 
     def round(self) -> None:
-        spare, began = self._spare, time.monotonic()
+        spare, began = self._spare, self._copy.clock.steady_s()
         self._wishes |= spare.failures.due(began) - self._asked
         lacking = [*spare.lacking, *spare.withheld_roots]
         self._link.send(wishes=sorted(self._wishes), reached=self._reached, lacking=lacking)
@@ -289,7 +288,7 @@ class _Session:
             spare.withheld = (spare.withheld - {*names, *present}) | kept
             spare.failures.forget({*names, *present} - causes.keys())
             for name, cause in causes.items():
-                spare.failures.add(name, f"it cannot be deleted: {cause}", since, time.monotonic())
+                spare.failures.add(name, f"it cannot be deleted: {cause}", since, self._copy.clock.steady_s())
         if gone or hidden | missing != self._kept:
             self._kept = hidden | missing
             spare.withheld_roots = sorted(missing.intersection(map(self._scope.root_of, spare.withheld)))

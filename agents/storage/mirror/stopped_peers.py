@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from agents.keeper.clock import Clock
 from agents.storage.mirror.rules import Health, Report
 
 FRESH_S: Final = 30.0
@@ -16,7 +16,8 @@ FRESH_S: Final = 30.0
 class StoppedPeers:
     """`ask` returns the report of a node, or None if that node cannot give one. It may take long."""
 
-    def __init__(self, ask: Callable[[str], Report | None]) -> None:
+    def __init__(self, ask: Callable[[str], Report | None], clock: Clock) -> None:
+        self._clock = clock
         self._ask = ask
         self._answers: dict[str, Report | None] = {}
         self._due: dict[str, float] = {}
@@ -32,8 +33,8 @@ class StoppedPeers:
             busy = node in self._asking and self._asking[node].is_alive()
             if node not in self._due:
                 self._answers[node], self._due[node] = reports[node]._replace(health=Health.CHECKING, resting=True), 0
-            if not busy and time.monotonic() > self._due[node]:
-                self._due[node] = time.monotonic() + FRESH_S
+            if not busy and self._clock.steady_s() > self._due[node]:
+                self._due[node] = self._clock.steady_s() + FRESH_S
                 self._asking[node] = threading.Thread(target=self._fetch, args=(node,), daemon=True)
                 self._asking[node].start()
             found[node] = self._answers[node] or reports[node]

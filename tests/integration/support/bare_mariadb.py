@@ -19,7 +19,6 @@ from agents.databases.mariadb.parameters import Parameters
 from agents.databases.mariadb.relay_log import FLUSHED
 from agents.databases.mariadb.server import Server
 from agents.keeper import facts
-from agents.keeper.clock import Clock
 from agents.keeper.facts import Report
 
 CONFIGURATION = """[client-server]
@@ -41,7 +40,7 @@ class Node(bare_postgresql.Node):
         return Server(self._given(Parameters, own))
 
     def _new_keeper(self) -> Keeper:
-        return Keeper(self.server, Members(self.server.given, self.group), Clock())
+        return Keeper(self.server, Members(self.server.given, self.group))
 
     def crash(self) -> None:
         """Kill the server and its keeper. No stop of the agent follows."""

@@ -26,7 +26,6 @@ from agents.databases.postgresql.server import Server
 from agents.databases.postgresql.wire import Connection, SqlError
 from agents.keeper import facts
 from agents.keeper.account import Account
-from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster, NotNow, View
 from agents.keeper.election import Election
 
@@ -79,7 +78,7 @@ class Node:
 
     def _new_keeper(self) -> Keeper:
         self.server.settings.write_password()
-        return Keeper(self.server, Members(self.server.given, self.group), Clock())
+        return Keeper(self.server, Members(self.server.given, self.group))
 
     def _given(self, kind, own):
         values = {

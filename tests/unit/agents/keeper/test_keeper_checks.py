@@ -11,6 +11,7 @@ from agents.common.formats.replication_record import ReplicationRecord
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.keeper import decision_log, files, rules
+from agents.keeper.clock import Clock
 from agents.keeper.cluster import Breach, Cluster
 from agents.keeper.facts import Copy, Notes, Position, Report
 from agents.keeper.rules import Knowledge
@@ -72,15 +73,28 @@ def test_decisions_do_not_hide_the_last_error_of_a_server(tmp_path):
     log = tmp_path / "log"
     log.write_text("FATAL: no room\n")
     for _ in range(10):
-        files.log(log, f"{files.DECIDED}n1 is failed")
+        files.log(log, f"{files.DECIDED}n1 is failed", Clock())
     assert files.last_lines(log) == ["FATAL: no room"]
+
+
+WITH_OWN_TIME = {
+    "keeper/clock.py": "is the clock",
+    "keeper/actions.py": "runs in the agent",
+    "storage/mirror/files_step.py": "runs for a command",
+    "storage/mirror/inventory.py": "runs for a wizard",
+    "storage/mirror/embedded_databases.py": "waits only for a wizard",
+    "storage/mirror/trash.py": "writes and reads dates, and gets the time from the keeper",
+    "storage/mirror/local_edits.py": "asks the kernel when it has booted",
+    "storage/mirror/tree.py": "lets its cache of user names expire",
+}
 
 
 def test_no_keeper_has_a_time_besides_its_clock():
     top = Path(agents.__file__).parent
-    keepers = [*top.glob("*/*/keeper.py"), top / "keeper/database_keeper.py", top / "keeper/loop.py"]
-    assert len(keepers) >= 5
-    for path in keepers:
+    folders = ("keeper", "databases/postgresql", "databases/mariadb", "storage/mirror")
+    files = {path for each in folders for path in (top / each).glob("*.py")}
+    assert {top / each for each in WITH_OWN_TIME} < files
+    for path in files - {top / each for each in WITH_OWN_TIME}:
         nodes = list(ast.walk(ast.parse(path.read_text())))
         imported = {alias.name for each in nodes if isinstance(each, ast.Import) for alias in each.names}
         imported |= {each.module for each in nodes if isinstance(each, ast.ImportFrom)}

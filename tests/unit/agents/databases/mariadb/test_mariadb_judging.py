@@ -10,6 +10,7 @@ from agents.databases.mariadb.facts import Life, Pulse
 from agents.databases.mariadb.relay_backlog import Event, RelayBacklog
 from agents.databases.mariadb.relay_log import FLUSHED, RelayLog
 from agents.databases.mariadb.standby_acks import Commits, StandbyAcks
+from agents.keeper.clock import Clock
 
 # --- the relay log
 
@@ -202,8 +203,8 @@ def test_a_write_is_found_behind_comments_and_settings(prefix):
 
 def test_a_full_disk_is_found_behind_a_table_in_another_folder_and_a_full_tmpdir_is_not_vital(tmp_path):
     (tmp_path / "app").mkdir()
-    disks = Disks(tmp_path, 30)
+    disks = Disks(tmp_path, 30, Clock())
     disks.look("bin", "/proc")  # Its file system has no free block.
     assert (disks.vital, list(map(str, disks.other)), disks.obstacle("bin")) == ({}, ["/proc"], "")
     (tmp_path / "app/t.isl").write_text("/proc/t.ibd\n")
-    assert Disks(tmp_path, 30).obstacle("bin") == "/proc: No space left on device"
+    assert Disks(tmp_path, 30, Clock()).obstacle("bin") == "/proc: No space left on device"

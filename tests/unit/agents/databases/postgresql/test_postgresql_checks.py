@@ -12,6 +12,7 @@ import pytest
 from agents.common.formats import postgresql_settings, replica_status
 from agents.common.formats.replica_status import ReplicaStatus
 from agents.common.net.check_server import MAX_CLIENTS, MAX_REQUEST_BYTES
+from agents.keeper.clock import Clock
 from agents.keeper.http_checks import HttpChecks, Snapshot, answer, response
 
 SERVERS = {
@@ -98,7 +99,7 @@ def test_any_bytes_get_a_response():
 def test_slow_clients_do_not_keep_a_load_balancer_from_its_answer():
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = free.getsockname()
-    HttpChecks(*address, 600).show(SERVERS["p"])
+    HttpChecks(*address, 600, Clock()).show(SERVERS["p"])
     with ExitStack() as slow:
         for _ in range(MAX_CLIENTS + 20):
             last = slow.enter_context(socket.create_connection(address, 60))

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from agents.keeper.clock import Clock
 from agents.storage.mirror import external_links, offline_scan, scan, tree
 from agents.storage.mirror.file_writer import Placer
 from agents.storage.mirror.journal import Journal
@@ -68,7 +69,7 @@ def test_a_stopped_spare_names_its_latest_file(source: LocalCopy, shop: Path) ->
 def test_two_folders_that_were_exchanged_are_still_watched(shop: Path, name: str) -> None:
     for each in ("new/inner", "old/inner"):
         (shop / each).mkdir(parents=True)
-    with closing(Journal(Scope((str(shop),)))) as journal, journal.feed() as feed:
+    with closing(Journal(Scope((str(shop),)), Clock())) as journal, journal.feed() as feed:
         journal.watch_all()
         here, exchange = -100, 2
         assert not ctypes.CDLL(None).renameat2(here, bytes(shop / "new"), here, bytes(shop / "old"), exchange)
@@ -180,7 +181,7 @@ def test_the_quick_scan_finds_what_a_full_comparison_finds(shop: Path, seed: int
 
 def test_a_stopped_node_counts_as_checking_until_it_has_answered() -> None:
     answered, answers = threading.Event(), {"b": Report(health=Health.EDITED, resting=True), "c": None}
-    witnesses = StoppedPeers(lambda node: answered.wait() and answers[node])
+    witnesses = StoppedPeers(lambda node: answered.wait() and answers[node], Clock())
     reports = {"a": Report(health=Health.SOUND), "b": Report(), "c": Report(position=(1, 1, 1, 1))}
     assert [each.health for each in witnesses.heard(reports).values()] == ["sound", "checking", "checking"]
     answered.set()
