@@ -10,20 +10,15 @@ passes only while a keeper waits, or between two actions. So faults also strike 
 
 import json
 import os
-import random
-import sys
 import tempfile
-from collections import Counter
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from unittest import mock
-from xml.etree import ElementTree
 
 from folder_disks import Disk, Machine
+from keeper_cluster import NAMES, Broken, Cluster, Killed, main
 
 from agents.common.formats import replication_record
-from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
 from agents.keeper.loop import CALM_S
 from agents.keeper.rules import NEVER
 from agents.sdk import AgentFailure
@@ -32,7 +27,6 @@ from agents.storage.mirror.cluster import Members
 from agents.storage.mirror.keeper import Keeper
 from agents.storage.mirror.rules import LEFT_S, MANY
 
-NAMES = ("n1", "n2", "n3")
 STEP_S, DEADTIME_S, MAX_LAG_S = 0.25, 1.0, 15
 KNOWN_S = 2.0
 """After this time, the others know what a running keeper has found on its disk."""
@@ -51,14 +45,6 @@ FAULTS = {
     "service by hand": 1,
     "emptied disk": 1,
 }
-
-
-class Broken(AssertionError):
-    """A promise is broken. The first argument names it."""
-
-
-class Killed(BaseException):
-    """The keeper's process has ended. No handler of the keeper catches this."""
 
 
 class Life:
@@ -116,15 +102,14 @@ class Node:
         self.given.file = files.__getitem__
 
 
-class World:
+class World(Cluster):
     """`safe`: the uploads that each later primary must have. `last`: all that the last primary has had."""
 
     def __init__(self, seed, home):
-        self.random, self.home, self.now_s = random.Random(seed), home, 1_800_000_000.0
+        super().__init__(seed, home, "f")
         (home / "resolved.json").write_text(json.dumps({"nodes": []}))
         self.nodes = {name: Node(self, name) for name in NAMES}
-        self.stored, self.version, self.view, self.view_s = "", 0, 0, self.now_s
-        self.cuts, self.story, self.counts = {}, [], Counter()
+        self.view_s = self.now_s
         self.serving = self.promoted = self.former = None
         self.safe, self.last = set(), {}
         self.faults_until_s, self.wants_move, self.served_s = 0.0, False, self.now_s
@@ -136,43 +121,6 @@ class World:
     def new_name(self, kind):
         self.counts[kind] += 1
         return f"{kind}{self.counts[kind]}"
-
-    def tell(self, text):
-        self.story.append(f"{self.now_s % 1000:6.2f} {text}")
-        self.require("internal error" not in text, "invariant", text)
-
-    def require(self, holds, promise, detail):
-        if not holds:
-            raise Broken(promise, str(detail))
-
-    # --- the daemon
-
-    members = property(lambda self: [each for each in self.nodes.values() if each.is_member])
-    is_agreed = property(lambda self: all(each.is_on for each in self.members))
-    is_quorate = property(lambda self: len(self.members) >= 2)
-
-    def answer(self, method, given):
-        if method == "membership":
-            nodes = [{"name": name, "id": name[1:]} for name in NAMES]
-            group = [each.name for each in self.members]
-            return {"nodes": nodes, "group": group, "quorate": self.is_quorate, "view": self.view}
-        if method == "keeper.view":
-            values = {each.name: dict(each.attributes) for each in self.members}
-            return {"membership": self.answer("membership", {}), "values": values, **self.answer("cib.query", {})}
-        if method == "cib.query":
-            pair = f'<set id="f_replication"><nvpair name="f-copies" value="{self.stored}"/></set>'
-            return {"xml": f"<crm_config>{pair}</crm_config>", "version": f"0.{self.version}.0"}
-        if method == "maintenance.holds":
-            return {"holds": False}
-        if not self.is_agreed:  # No message is delivered between a death and the next membership.
-            raise ApiError(errors.TIMEOUT, "a member is silent")
-        if method == "attribute.update":
-            self.nodes[given["node"]].attributes[given["name"]] = given["value"] or ""
-            return {}
-        if given["if_version"] != f"0.{self.version}.0":
-            raise ApiError(errors.FAILED, "the configuration has changed")
-        self.stored, self.version = ElementTree.fromstring(given["xml"])[0].get("value"), self.version + 1
-        return {"items": []}
 
     # --- time
 
@@ -221,9 +169,6 @@ class World:
             self.serving = None
         if node is self.promoted:
             self.promoted = None
-
-    def is_cut(self, one, other):
-        return self.cuts.get(frozenset((one, other)), 0) > self.now_s
 
     # --- faults
 
@@ -444,11 +389,4 @@ def live(seed):
 
 
 if __name__ == "__main__":
-    first, *end = map(int, sys.argv[1:])
-    if not end:
-        sys.stdout.write("\n".join((*live(first).story, "")))
-    for seed in range(first, *end) if end else ():
-        try:
-            live(seed)
-        except Broken as error:
-            sys.stdout.write(f"seed {seed}: {error}\n")
+    main(live)

@@ -3,7 +3,8 @@
 from collections import Counter
 
 import pytest
-from folder_world import Broken, live
+from folder_world import live
+from keeper_cluster import broken_promise
 
 from agents.common.formats.mirror_attributes import Condition
 from agents.storage.mirror import rules
@@ -68,17 +69,9 @@ PLANTED = {
 """The seed at which the search begins only saves time. A change of the keeper can alter its course."""
 
 
-def broken_promise(seed):
-    try:
-        live(seed)
-    except Broken as error:
-        return error.args[0]
-    return None
-
-
 @pytest.mark.parametrize("name", PLANTED)
 def test_the_histories_find_a_planted_fault(monkeypatch, name):
     first, promise, fault = PLANTED[name]
     for each in fault:
         monkeypatch.setattr(*each)
-    assert promise in map(broken_promise, range(first, first + 100))
+    assert promise in (broken_promise(live, seed) for seed in range(first, first + 100))
