@@ -305,6 +305,9 @@ class Server:
         settings = {"user": self.given.user, **own, "application_name": name}
         return Connection(self._socket, settings, self.given.server_timeout, patient=True)
 
+    def knock(self, timeout_s: float) -> None:
+        wire.knock(self._socket, timeout_s)
+
     def disconnect(self) -> None:
         if self.connection is not None:
             self.connection.close()
@@ -336,7 +339,7 @@ class Server:
         try:
             if self.clock.steady_s() > self._knocked_s + KNOCK_S:
                 # A demotion waits for this round, so a server that already hangs gets little time.
-                wire.knock(self._socket, PATIENCE_S if self._hangs else self.given.server_timeout)
+                self.knock(PATIENCE_S if self._hangs else self.given.server_timeout)
                 self._knocked_s, self._hangs = self.clock.steady_s(), False
             [[replayed, received, timeline, written, file, waits, target]] = self.query(_LOOK)
             if written:
