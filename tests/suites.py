@@ -15,7 +15,7 @@ LONG_S = 100
 
 SUITES: dict[str, tuple[str, ...]] = {
     "console": ("integration/console/",),
-    "databases": ("integration/databases/",),
+    "databases": ("integration/databases/", "simulation/test_database_histories.py"),
     "folders": ("integration/folders/", "simulation/test_folder_histories.py"),
     "applications": ("integration/applications/",),
     "sites": ("integration/sites/",),

@@ -1,0 +1,80 @@
+"""The real keeper of PostgreSQL keeps its promises in seeded histories, which find planted faults."""
+
+from collections import Counter
+
+import pytest
+from database_world import SITES, live
+from keeper_cluster import broken_promise
+from postgresql_servers import Folder
+
+from agents.databases.postgresql.keeper import Keeper
+from agents.keeper import rules
+from agents.keeper.facts import Stage
+
+SEEDS = range(4)
+"""Two pairs, three nodes, and three nodes whose commits wait for any one standby."""
+MORE_SEEDS = range(100, 100 + 20 * len(SITES))
+
+
+def test_histories_keep_all_promises_and_have_something_to_check():
+    counts = sum((live(seed).counts for seed in SEEDS), Counter())
+    assert counts["promotion"] >= 2 * len(SEEDS)
+    assert all(counts[each] for each in ("write", "notice", Stage.REWINDING))
+
+
+@pytest.mark.long
+@pytest.mark.extended
+def test_many_histories_keep_all_promises():
+    assert all(live(seed).is_whole() for seed in MORE_SEEDS)
+
+
+@pytest.mark.extended
+def test_a_seed_has_one_history():
+    assert live(2).story == live(2).story
+
+
+def with_rule(name, change):
+    """Return a fault that changes the calls of a rule. `change` gets the real rule and its arguments."""
+    real = getattr(rules, name)
+    return rules, name, lambda *given, **named: change(real, *given, **named)
+
+
+def backwards(real, *given, **named):
+    return real(*given, **named)[::-1]
+
+
+def without_mark(real, known, mode, waited, fit, mark, **named):
+    return real(known, mode, (*waited, *sorted(fit.keys() - set(waited))), fit, 0, **named)
+
+
+def without_rewinds(real, *given):
+    return None if (found := real(*given)) is rules.Repair.REWIND else found
+
+
+def always(*_):
+    return True
+
+
+PLANTED = {
+    "a server starts writable": (0, "one primary", (Folder, "forbid_writable_start", always)),
+    "commits stop waiting before the record drops a standby": (4, "acknowledged writes", with_rule("lead", backwards)),
+    "the record names a standby for which no commit waits": (0, "acknowledged writes", with_rule("lead", without_mark)),
+    "a standby wins an election without the votes": (9, "acknowledged writes", (rules, "is_elected", always)),
+    "a server is promoted before its record is stored": (0, "record", with_rule("promote", backwards)),
+    "the half of a pair stores before the fencing": (14, "record", (rules, "binds", always)),
+    "writes that only one copy has are rewound": (12, "nothing deleted", (rules, "is_superseded", always)),
+    "a former primary is never rewound": (0, "healing", with_rule("repair", without_rewinds)),
+    "the end of a server wakes no keeper": (16, "notice", (Keeper, "_watched", lambda _: None)),
+}
+"""The seed at which the search begins only saves time. A change of the keeper can alter its course."""
+IN_CI = 3
+"""`.ci/run` has only the first ones."""
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.extended if at >= IN_CI else ()) for at, name in enumerate(PLANTED)]
+)
+def test_the_histories_find_a_planted_fault(monkeypatch, name):
+    first, promise, fault = PLANTED[name]
+    monkeypatch.setattr(*fault)
+    assert promise in (broken_promise(live, seed) for seed in range(first, first + 100))
