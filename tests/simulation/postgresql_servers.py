@@ -292,6 +292,8 @@ class Session:
         self.send(sql)
         return self.rows()
 
+    query_prepared = query
+
     def rows(self):
         self.life.await_answer(self.has_answered, self.machine.given.server_timeout)
         sql, self.sent = self.sent, ""

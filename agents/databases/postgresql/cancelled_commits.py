@@ -59,7 +59,8 @@ class CancelledCommits:
         """Ask the running primary whether its log would show such a commit, and in which language."""
         server = self._server
         if server.given.keep_lost_writes and self._clock.steady_s() > self._inspected_s + INSPECT_S:
-            [[self._language, readable]], self._inspected_s = server.query(_LOGGING), self._clock.steady_s()
+            [[self._language, readable]] = server.query(_LOGGING, prepared=True)
+            self._inspected_s = self._clock.steady_s()
             self._is_blind = readable != "t"
 
     def in_last_term(self) -> bool:

@@ -67,7 +67,7 @@ class ConfigSync:
 
     def _inspect(self) -> None:
         server = self._server
-        [[loaded, fsync, pages]] = server.query(_LOADED)
+        [[loaded, fsync, pages]] = server.query(_LOADED, prepared=True)
         # The values in force change only with a reload. What waits for a restart also depends on the files.
         if self._loaded != (server.connection, loaded):
             self._inspect_loaded(loaded)

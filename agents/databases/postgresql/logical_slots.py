@@ -69,7 +69,9 @@ class LogicalSlots:
         self.single = tuple(each.name for each in slots if not (each.synced or each.name in offered))
 
     def _look(self) -> list[_Slot]:
-        return [_Slot(name, *(flag == "t" for flag in flags)) for name, *flags in self._server.query(_SLOTS)]
+        return [
+            _Slot(name, *(flag == "t" for flag in flags)) for name, *flags in self._server.query(_SLOTS, prepared=True)
+        ]
 
     def _switch(self, *, on: bool) -> None:
         server = self._server

@@ -116,7 +116,7 @@ class Primary:
         self._inspect(position.timeline)
         waited, slack = self._read_list()
         self._finish_checkpoint()
-        [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK)
+        [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK, prepared=True)
         self._end_cut_senders()
         running = {node for node, report in view.reports.items() if report.running}
         slots = keep_slots(server, view.nodes, running)
@@ -182,10 +182,8 @@ class Primary:
     def _inspect(self, timeline: int) -> None:
         server, folder = self._server, self._server.folder
         if self._mode is not Mode.ASYNC and self._clock.steady_s() > self._inspected_s + INSPECT_S:
-            self.lowered, self._inspected_s = (
-                ", ".join(each for [each] in server.query(_LOWERED)),
-                self._clock.steady_s(),
-            )
+            self.lowered = ", ".join(each for [each] in server.query(_LOWERED, prepared=True))
+            self._inspected_s = self._clock.steady_s()
         alone = server.given.keep_lost_writes and (self._mode is Mode.ASYNC or bool(self.lowered))
         folder.note_past(promotion_origin.leading(folder.notes.past, timeline, lowered=alone, started=folder.started()))
 
@@ -250,7 +248,7 @@ def keep_slots(server: Server, allowed: Collection[str], needed: Collection[str]
     """Create the slots of the needed nodes, and drop those that are lost or not allowed. Return the slots by node."""
     nodes = {slot_of(node): node for node in allowed if node != server.given.node}
     found = {}
-    for slot in map(Slot._make, server.query(_SLOTS)):
+    for slot in map(Slot._make, server.query(_SLOTS, prepared=True)):
         if slot.name in nodes and (slot.wal_status != "lost" or slot.active == "t"):
             found[nodes[slot.name]] = slot
         elif slot.active == "f":

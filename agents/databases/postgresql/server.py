@@ -176,7 +176,7 @@ class Server:
         """Return the configured values of `LIMITS`. Each costs a process, unless the server can be asked."""
         with suppress(AgentFailure, OSError, ValueError):
             if self.connection is not None:
-                return {name: int(value) for name, value in self.query(_LIMITS)}
+                return {name: int(value) for name, value in self.query(_LIMITS, prepared=True)}
         try:
             return {name: int(self.configured(name)) for name in LIMITS}
         except ValueError as error:
@@ -313,7 +313,8 @@ class Server:
             self.connection.close()
         self.connection = self._replayed = None
 
-    def query(self, sql: str) -> list[list[str]]:
+    def query(self, sql: str, *, prepared: bool = False) -> list[list[str]]:
+        """Return the rows. `prepared`: the rounds repeat this query, so the server keeps its plan."""
         if self.connection is not None and self.connection.has_answered():
             self.disconnect()  # An idle session only speaks when it is terminated.
         try:
@@ -322,7 +323,7 @@ class Server:
                 self._check_identity(self.connection)
                 # After a SET, pg_settings still shows the value that other sessions get.
                 self.connection.query("SET synchronous_commit = local")
-            return self.connection.query(sql)
+            return self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
         except (OSError, AgentFailure):
             self.disconnect()
             raise
@@ -341,7 +342,7 @@ class Server:
                 # A demotion waits for this round, so a server that already hangs gets little time.
                 self.knock(PATIENCE_S if self._hangs else self.given.server_timeout)
                 self._knocked_s, self._hangs = self.clock.steady_s(), False
-            [[replayed, received, timeline, written, file, waits, target]] = self.query(_LOOK)
+            [[replayed, received, timeline, written, file, waits, target]] = self.query(_LOOK, prepared=True)
             if written:
                 return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
             position = self._position(lsn_of(replayed), int(timeline or 0))

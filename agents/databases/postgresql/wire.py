@@ -33,6 +33,7 @@ class Connection:
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout_s)
         self._unread = bytearray()
+        self._prepared: dict[str, str] = {}
         try:
             self._socket.connect(path)
             body = "".join(f"{name}\0{value}\0" for name, value in settings.items()).encode() + b"\0"
@@ -48,6 +49,17 @@ class Connection:
     def query(self, sql: str) -> list[list[str]]:
         self.send(sql)
         return self.rows()
+
+    def query_prepared(self, sql: str) -> list[list[str]]:
+        """Run one SELECT that the server plans only once in this session. It keeps each plan, so the text is fixed.
+
+        This uses PREPARE, because a connection for replication refuses the extended protocol.
+        """
+        if sql not in self._prepared:
+            name = f"vigil_{len(self._prepared)}"
+            self.query(f"PREPARE {name} AS {sql}")
+            self._prepared[sql] = name
+        return self.query(f"EXECUTE {self._prepared[sql]}")
 
     def send(self, sql: str) -> None:
         body = sql.encode() + b"\0"

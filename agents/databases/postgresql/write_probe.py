@@ -133,7 +133,7 @@ class WriteProbe:
         server, probe = self._server, self._probe
         if probe and not probe.thread.is_alive():
             self._error = probe.error
-        [[crowded, age_s, self.writer, wait]] = server.query(_LOOK)
+        [[crowded, age_s, self.writer, wait]] = server.query(_LOOK, prepared=True)
         self.writing_s = int(float(age_s or 0))
         if probe and probe.thread.is_alive():
             if now_s > probe.began_s + server.given.standby_timeout:

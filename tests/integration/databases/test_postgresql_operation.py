@@ -62,6 +62,32 @@ def test_settings_reach_all_copies_and_a_wrong_one_harms_none():
 
 @pytest.mark.extended
 @pytest.mark.parametrize("programs", [PROGRAMS, pytest.param(NEWEST, marks=pytest.mark.needs(f"{NEWEST}/postgres"))])
+def test_a_repeated_query_is_planned_once_in_each_session_and_sees_what_has_changed(programs, monkeypatch):
+    monkeypatch.setattr(bare_postgresql, "PROGRAMS", programs)
+    with group_of(1, bindir=programs) as alone:
+        [n1] = alone
+        alone.start(n1)
+        server, memory = n1.server, "SELECT current_setting('work_mem')"
+        plans = "SELECT statement FROM pg_prepared_statements"
+
+        def ask(sql, **how):
+            with server.account.acting():
+                return [value for [value] in server.query(sql, **how)]
+
+        assert ask(memory, prepared=True) == ["4MB"]
+        n1.sql("ALTER SYSTEM SET work_mem = '9MB'", "SELECT pg_reload_conf()")
+        alone.until(lambda: ask(memory, prepared=True) == ["9MB"])
+        assert sum(memory in each for each in ask(plans)) == 1
+        n1.sql(f"SELECT pg_terminate_backend({ask('SELECT pg_backend_pid()')[0]})")
+        alone.until(lambda: not any(memory in each for each in ask(plans)))
+        assert ask(memory, prepared=True) == ["9MB"]
+        assert any("pg_last_wal_replay_lsn()" in each for each in ask(plans))
+        with server.account.acting(), closing(server.connect(replication="database")) as spare:
+            assert [spare.query_prepared(memory) for _ in range(2)] == [[["9MB"]]] * 2
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("programs", [PROGRAMS, pytest.param(NEWEST, marks=pytest.mark.needs(f"{NEWEST}/postgres"))])
 def test_a_setting_is_tried_before_it_can_stop_the_copies(programs, monkeypatch):
     monkeypatch.setattr(bare_postgresql, "PROGRAMS", programs)
     with group_of(bindir=programs) as pair:
