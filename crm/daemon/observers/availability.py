@@ -1,8 +1,8 @@
 """Keeps the availability record on this node, and completes it from the other members. The node never waits for it.
 
 Theory of operation. One task looks at the services after each event. One saves what it has seen. One fetches the days
-in which another member's record differs: when members have joined, after changes, and every hour. A report does that
-too.
+in which the record of the others differs. `crm.health.availability.fetch_times` says when, and
+`crm.daemon.observers.availability_exchange` from whom.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
-from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
 from crm.api.server import Call
 from crm.core.controller.status import Update
 from crm.daemon.base import clock
 from crm.daemon.node.assembly import Node
+from crm.daemon.observers.availability_exchange import LIMIT_S, Exchange, Page
 from crm.daemon.observers.availability_files import AvailabilityFiles
 from crm.health.availability import record
+from crm.health.availability.fetch_times import FetchTimes
 from crm.health.availability.from_events import Kind, Why
 from crm.health.availability.last_served import LastServed
 from crm.health.availability.observer import AvailabilityObserver, Situation
@@ -40,10 +40,6 @@ RULES_MS: Final = 10_000
 """Time between two looks at the rules about the time, which may begin or end a maintenance."""
 SAVE_MS_PER_SERVICE: Final = 20
 """Large clusters write less often."""
-FETCH_PAUSE_MS: Final = 30_000
-FETCH_MS: Final = 3_600_000
-LIMIT_S: Final = 10.0
-"""Time for another member, or for the disk."""
 STEPS: Final = 100
 """Number of instances or services that are looked at in one round of the event loop."""
 MAX_SERVED: Final = 500
@@ -69,12 +65,14 @@ class Recorder:
         self._tasks: list[asyncio.Task[None]] = []
         self._stopped: list[Piece] = []
         """The services that were down when the whole cluster was stopped."""
-        self._unfetched = False
+        self._fetch_times = FetchTimes(clock.now_ms())
+        self._group: frozenset[int] = frozenset()
         self._refused = False
         self._served, self._is_summed_up = LastServed(), False
+        self._exchange = Exchange(self, self._files, self._served)
         node.served = self.served
         node.api.method(_METHOD, self.answer)
-        node.peers.handler(_METHOD, self._answer_peer)
+        node.peers.handler(_METHOD, self._exchange.answer)
 
     def start(self) -> None:
         self._node.journal.listeners.append(self._on_record)
@@ -89,7 +87,7 @@ class Recorder:
                 await asyncio.gather(*self._tasks, return_exceptions=True)
                 await self._save()
                 if self._stopped:
-                    await self._on_disk(partial(self._files.keep_stopped, self._stopped))
+                    await self.on_disk(partial(self._files.keep_stopped, self._stopped))
 
     def places(self, service: str, *, watched: bool = False) -> set[str]:
         """See `Sight.places`."""
@@ -141,6 +139,10 @@ class Recorder:
 
     def _on_record(self, event: Mapping[str, Any]) -> None:
         self._lookout.on_record(event)
+        if event["event"] == "view":
+            before, self._group = self._group, frozenset(event["group"])
+            if event["joined"] or not self._group <= before:
+                self._fetch_times.on_join(clock.now_ms())
         self._stirred.set()
 
     def _on_status(self, updates: Sequence[Update]) -> None:
@@ -149,7 +151,7 @@ class Recorder:
 
     async def _watch(self) -> None:
         with suppress(OSError):  # The first write reports it.
-            self._lookout.recorded, self._stopped = await self._on_disk(self._files.open)
+            self._lookout.recorded, self._stopped = await self.on_disk(self._files.open)
         while True:
             self._stirred.clear()
             for step, _ in enumerate(self._lookout.look(clock.epoch_ms), start=1):
@@ -172,7 +174,7 @@ class Recorder:
 
     # --- saving ------------------------------------------------------------------------------------------------------
 
-    async def _on_disk(self, work: Callable[[], T]) -> T:
+    async def on_disk(self, work: Callable[[], T]) -> T:
         """Do work in a thread, after all earlier work. It is completed even if the caller stops waiting."""
 
         def ended(task: asyncio.Future[T]) -> None:
@@ -193,7 +195,7 @@ class Recorder:
     async def _save(self) -> None:
         self._collect()
         try:
-            await self._on_disk(self._files.save)
+            await self.on_disk(self._files.save)
         except OSError as error:
             if not self._refused:
                 _log.warning("the availability record in %s cannot be written: %s", self._files.folder, error)
@@ -203,81 +205,56 @@ class Recorder:
 
     async def _keep(self) -> None:
         saved_ms = ruled_ms = clock.now_ms()
+        is_unsaved = False
         while True:
             await asyncio.sleep(TICK_S)
             least_ms = SAVE_MS_PER_SERVICE * len(self._lookout.recorded)
             if clock.now_ms() - ruled_ms >= max(least_ms, RULES_MS):
                 ruled_ms = clock.now_ms()
                 self._lookout.on_time()
-            if clock.now_ms() - saved_ms >= max(least_ms, 0 if self._lookout.news else SAVE_MS):
-                self._unfetched |= self._lookout.news
-                self._lookout.news, saved_ms = False, clock.now_ms()
+            if self._lookout.news:
+                self._lookout.news, is_unsaved = False, True
+                self._fetch_times.on_change(clock.now_ms())
+            if clock.now_ms() - saved_ms >= max(least_ms, 0 if is_unsaved else SAVE_MS):
+                is_unsaved, saved_ms = False, clock.now_ms()
                 await self._save()
 
     # --- other members, and clients ----------------------------------------------------------------------------------
 
     async def _complete(self) -> None:
         with suppress(OSError):  # The first write reports it.
-            self._served.merge(await self._on_disk(self._files.summary))
+            self._served.merge(await self.on_disk(self._files.summary))
             self._is_summed_up = True
-        fetched_ms, fetched_in = clock.now_ms(), None
         while True:
             await asyncio.sleep(TICK_S)
             controller = self._node.controller
-            due = clock.now_ms() - fetched_ms >= (FETCH_PAUSE_MS if self._unfetched else FETCH_MS)
-            if controller.synced and (due or controller.view is not fetched_in):
-                fetched_ms, fetched_in, self._unfetched = clock.now_ms(), controller.view, False
-                if await self._fetch_all():
-                    self._unfetched = True
+            if not controller.synced or (age_ms := self._fetch_times.take(clock.now_ms())) is None:
+                continue
+            if controller.dc is None or controller.dc == self._node.settings.node_id:
+                is_complete = await self._exchange.collect_within(age_ms)
+            else:
+                is_complete = await self._exchange.follow(controller.dc, age_ms)
+            if not is_complete:
+                self._fetch_times.on_change(clock.now_ms())
 
-    async def _fetch_all(self) -> set[int]:
-        """Merge the records of the other members into this one. Return the members for which that has failed."""
+    def others(self) -> list[int]:
         view = self._node.controller.view
-        others = sorted(view.group - {self._node.settings.node_id}) if view else []
-        try:
-            await self._on_disk(self._files.archive)
-            known = await self._on_disk(self._files.checksums)
-        except OSError:
-            return set(others)
-        fetched = await asyncio.gather(*(self._fetch(member, known) for member in others))
-        return {member for member, done in zip(others, fetched, strict=True) if not done}
+        return sorted(view.group - {self._node.settings.node_id}) if view else []
 
-    async def _fetch(self, member: int, known: Mapping[str, int]) -> bool:
-        after = ""
-        try:
-            while True:
-                async with asyncio.timeout(LIMIT_S):
-                    page = await self._node.peers.call(member, _METHOD, {"after": after, "known": known})
-                self._served.merge(await self._on_disk(partial(self._files.take, page["texts"])))
-                if not (after := page["next"]):
-                    return True
-        except ApiError as error:
-            return error.code == errors.UNKNOWN_METHOD  # An earlier version has no record.
-        except OSError:  # also a timeout
-            return False
+    async def ask(self, member: int, params: dict[str, Any]) -> Page:
+        page: Page = await self._node.peers.call(member, _METHOD, params)
+        return page
 
-    async def _answer_peer(self, params: dict[str, Any]) -> dict[str, Any]:
-        return await self._page(params["after"], params["known"])
+    async def save(self) -> None:
+        if not self._tasks[0].done():
+            self._witness.tick(clock.epoch_ms())
+        await self._save()
 
     async def answer(self, call: Call) -> dict[str, Any]:
         """Return a page of the record. `missing`: the nodes whose own records could not be merged into it just now."""
         call.only("after")
         after, settings = call.text("after") or "", self._node.settings
-        failed = set() if after else await self._fetch_all()
-        view = self._node.controller.view
-        heard = {settings.node_id, *(view.group if view else ())} - failed
+        failed = set() if after else await self._exchange.collect()
+        heard = {settings.node_id, *self.others()} - failed
         missing = [name for number, name in settings.nodes if number not in heard]
-        return {**await self._page(after, {}), "missing": missing}
-
-    async def _page(self, after: str, known: Mapping[str, int]) -> dict[str, Any]:
-        now_ms = clock.epoch_ms()
-        if not self._tasks[0].done():
-            self._witness.tick(now_ms)
-        try:
-            async with asyncio.timeout(LIMIT_S):
-                await self._save()
-                texts, following = await self._on_disk(partial(self._files.page, after, known))
-        except OSError as error:
-            problem = error.strerror or "the disk does not answer"
-            raise ApiError(errors.FAILED, f"cannot read {self._files.folder}: {problem}; use another node") from None
-        return {"texts": texts, "next": following, "now_ms": now_ms}
+        return {**await self._exchange.page(after, {}), "missing": missing}

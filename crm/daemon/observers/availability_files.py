@@ -64,9 +64,11 @@ class AvailabilityFiles:
         self._recent = []
 
     def take(self, texts: Sequence[str]) -> LastServed:
-        """Merge files of another member into the own ones. Return their summary."""
-        self._merge([piece for text in texts for piece in record.missing(text, self._read)])
-        return LastServed(piece for text in texts for piece in record.pieces_in(text))
+        """Merge files of other members into the own ones. Return their summary."""
+        self._merge(record.missing(texts, self._read))
+        # The summary has the known lines, too, because an earlier call may have stored them and then failed.
+        lines = {line for text in texts for line in text.split("\n")}
+        return LastServed(piece for line in lines for piece in record.pieces_in(line))
 
     def summary(self) -> LastServed:
         names = (*self._days(), record.RECENT_FILE)

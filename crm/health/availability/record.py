@@ -185,11 +185,22 @@ def pieces_in(text: str) -> Iterator[Piece]:
                         yield from (Piece(str(name), begin_ms, end_ms, known, why) for name in names)
 
 
-def missing(sent: str, stored: Callable[[str], str]) -> list[Piece]:
-    """Return the pieces of a text, without the lines that its day has already. `stored` reads a day's file."""
-    first = next(pieces_in(sent), None)
-    known = set(_LINE.findall(stored(day_file(first.begin_ms // DAY_MS)))) if first else set()
-    return [piece for line in _LINE.finditer(sent) if line[0] not in known for piece in pieces_in(line[0])]
+def missing(sent: Iterable[str], stored: Callable[[str], str]) -> list[Piece]:
+    """Return the pieces of texts, without the lines that their days have already. `stored` reads a day's file.
+
+    Most lines are in the texts of all members. Each is decoded once.
+    """
+    known: dict[str, set[str]] = {}
+    found: list[Piece] = []
+    for text in sent:
+        if (first := next(pieces_in(text), None)) is None:
+            continue
+        if (name := day_file(first.begin_ms // DAY_MS)) not in known:
+            known[name] = set(_LINE.findall(stored(name)))
+        new = [line for line in _LINE.findall(text) if line not in known[name]]
+        known[name].update(new)
+        found += (piece for line in new for piece in pieces_in(line))
+    return found
 
 
 def extended(text: str, new: Sequence[Piece]) -> str:

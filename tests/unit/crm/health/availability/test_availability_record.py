@@ -46,8 +46,9 @@ def test_the_missing_lines_alone_give_the_same_text_as_a_whole_merge(seed: int) 
     own = record.merged(some(dice))
     other = record.merged(own + some(dice)[:2])
     stored = record.encode(own)
-    assert not record.missing(stored, lambda _: stored)
-    new = record.missing(record.encode(other), lambda _: stored)
+    assert not record.missing([stored], lambda _: stored)
+    new = record.missing([record.encode(other)] * 2, lambda _: stored)
+    assert len(new) == len(set(new))
     assert record.extended(stored, new) == record.encode(record.merged(own + other))
 
 
