@@ -1,7 +1,7 @@
 """Knows the release of each node and of each keeper, for the gate of mixed versions (`crm.admin.verbs.version_gate`).
 
-Theory of operation. Releases can have the same feature set, so the join does not tell them. Each member is asked once
-in a view, since its upgrade makes a new one. The answers are kept on disk, because a node that is off returns with the
+Theory of operation. Releases can have the same feature set, so the join does not tell them. Each crm process is asked
+once, since an upgrade starts a new one. The answers are kept on disk, because a node that is off returns with the
 release that it had.
 """
 
@@ -51,16 +51,20 @@ class MemberReleases:
         self._node = node
         self._view: View | None = None
         self._told = {node.settings.node_id: VERSION}
+        self._answers: dict[int, tuple[str, str]] = {}
+        """By member: the id of the crm process that has answered last, and its release."""
 
     async def present(self) -> dict[str, str]:
         """Return the release of each member that answers."""
         node, unasked = self._node, self._unasked()
-        told = self._told
+        told, view, facts = self._told, self._view, node.controller.facts()
 
         async def ask(member: int) -> None:
             with suppress(ApiError, TimeoutError):
                 async with asyncio.timeout(ANSWER_S):
                     told[member] = (await node.peers.call(member, "describe", {})).get("release", releases.UNTOLD)
+                if node.controller.view is view:  # Otherwise a later process may have answered.
+                    self._answers[member] = facts[member].crm_id, told[member]
 
         await asyncio.gather(*map(ask, unasked))
         found = {node.name_of(member): release for member, release in sorted(told.items())}
@@ -98,7 +102,13 @@ class MemberReleases:
         controller = self._node.controller
         if self._view is not controller.view:
             self._view, self._told = controller.view, {self._node.settings.node_id: VERSION}
-        return sorted(self._view.group - self._told.keys()) if self._view is not None and controller.synced else []
+        if self._view is None or not controller.synced:
+            return []
+        for member in self._answers.keys() & (self._view.group - self._told.keys()):
+            crm_id, release = self._answers[member]
+            if crm_id == controller.facts()[member].crm_id:
+                self._told[member] = release
+        return sorted(self._view.group - self._told.keys())
 
 
 def keepers(attributes: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:

@@ -131,6 +131,31 @@ def test_each_running_keeper_has_a_release():
     assert dict(member_releases.keepers(attributes)) == {"new": VERSION, "three": "0.3.0", "two": "0.2.0"}
 
 
+def controller_with(processes):
+    """Return a synchronised controller whose members have these ids of crm processes."""
+    facts = {member: SimpleNamespace(crm_id=crm_id) for member, crm_id in processes.items()}
+    return SimpleNamespace(view=SimpleNamespace(group=frozenset(facts)), synced=True, facts=lambda: facts)
+
+
+def test_only_a_new_process_is_asked_for_its_release():
+    running, asked = {2: "0.4.0", 3: "0.4.0", 4: "0.4.0"}, []
+
+    async def describe(member, *_):
+        asked.append(member)
+        return {"release": running[member]}
+
+    node = SimpleNamespace(
+        settings=SimpleNamespace(node_id=1), peers=SimpleNamespace(call=describe), name_of="n{}".format
+    )
+    known = member_releases.MemberReleases(node)
+    node.controller = controller_with({1: "a", 2: "b", 3: "c", 4: "d"})
+    asyncio.run(known.present())
+    running[3] = "0.5.0"
+    node.controller = controller_with({1: "a", 2: "b", 3: "upgraded"})
+    assert asyncio.run(known.present()) == {"n1": VERSION, "n2": "0.4.0", "n3": "0.5.0"}
+    assert asked == [2, 3, 4, 3]
+
+
 def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, monkeypatch):
     class Idle(asyncio.Condition):
         async def wait(self):
@@ -143,7 +168,7 @@ def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, mo
         known = member_releases.MemberReleases(
             SimpleNamespace(
                 settings=SimpleNamespace(node_id=2, state_dir=tmp_path),
-                controller=SimpleNamespace(view=SimpleNamespace(group=frozenset(group)), synced=True),
+                controller=controller_with(dict.fromkeys(group, "first")),
                 peers=SimpleNamespace(call=describe),
                 name_of="n{}".format,
                 changed=Idle(),
