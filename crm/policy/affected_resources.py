@@ -12,10 +12,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from crm.policy.agent_values.readers import Readers
+from crm.policy.constraints.read import read_constraints
 from crm.policy.model import Clone, ClusterState, NodeKind, Primitive
 from crm.policy.related import meters
 
@@ -59,6 +61,12 @@ class AffectedResources:
                 self._sources[reader].add(f"attribute {name}")
         self.setters = frozenset(source for source, _ in sources)
         """The resources that set an attribute which is read, or may do so."""
+
+    @classmethod
+    def of(cls, state: ClusterState) -> AffectedResources:
+        """Return the ties for a caller that has not read the constraints."""
+        # The state belongs to the caller, and reading the constraints adds to these two lists.
+        return cls(state, read_constraints(replace(state, problems=[], recheck_candidates=[])))
 
     def _read(self, constraint: _Element, point: str) -> None:
         members = [top for each in constraint.iter("resource_ref") for top in self._named(each.get("id"))]

@@ -17,6 +17,7 @@ from crm.health.status.model import Cause
 from crm.health.status.resources import Resources
 from crm.health.status.services import health
 from crm.policy import forecast, inject
+from crm.policy.affected_resources import AffectedResources
 from crm.policy.model import ClusterState, NodeKind, Primitive, Resource
 from crm.policy.simulate import StatusSection
 
@@ -45,9 +46,13 @@ def running(cib: _Element, now: int, unfenceable: Collection[str] = ()) -> froze
 def of(state: ClusterState, down: Sequence[str]) -> Iterator[Cause]:
     """Yield the causes of the services that are `down`. `state` needs only the part of the cluster that decides."""
     suspects, trials = [*_absent(state), *_failed(state, down)], _Trials(state)
+    ties = AffectedResources.of(state)
+    # A failure that closes a node reaches services without any tie.
+    is_closed = any(node.unclean or node.standby_on_fail for node in state.nodes)
     for name in down:
+        tied = down if is_closed else ties.deciding([name])
         # The service's own failures stay: the question is what else keeps it from running.
-        others = [each for each in suspects if each.is_node or each.name != name]
+        others = [each for each in suspects if each.is_node or (each.name != name and each.name in tied)]
         if not others or trials.runs(name, ()) is not False or not trials.runs(name, others):
             continue
         if needed := [each for each in others if trials.runs(name, [each])] or _together(trials, name, others):

@@ -108,17 +108,13 @@ class Resources:
     def deciding(self) -> _Element | None:
         """A copy of the CIB with only what decides about the services that are down; None if that is too much."""
         from crm.policy.affected_resources import AffectedResources
-        from crm.policy.constraints.read import read_constraints
         from crm.policy.excerpt import of_resources
 
         state = self._state
         down = [each.id for each in Resources(state, complete=False).read() if health(each) is Health.DOWN]
         if not down or len(down) > MAX_EXPLAINED:
             return None
-        # The state belongs to the caller, and reading the constraints adds to these two lists.
-        tops = AffectedResources(state, read_constraints(replace(state, problems=[], recheck_candidates=[]))).deciding(
-            down
-        )
+        tops = AffectedResources.of(state).deciding(down)
         size = sum(rsc.outermost.id in tops for rsc in state.all_resources)
         return of_resources(state, tops) if size <= MAX_EXPLAINED else None
 

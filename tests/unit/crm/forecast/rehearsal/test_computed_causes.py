@@ -126,6 +126,20 @@ def test_each_client_shows_the_error_of_the_service_that_keeps_another_down() ->
     assert further(status, head) == []
 
 
+def test_failures_without_a_tie_cost_no_forecast(monkeypatch: pytest.MonkeyPatch) -> None:
+    names = [f"other{number}" for number in range(4)]
+    cib = site("a b", POWER, *(f"primitive {name} ocf:vigil:Dummy" for name in names), PAIR)
+    for name in (*names, "db"):
+        broken(cib, name, "ab")
+    monkeypatch.setattr(causes, "MAX_TRIED", 2 * len(cib.findall(".//primitive")))  # as it is, and with db repaired
+    assert read(cib, None, NOW).causes == (Cause("ip", services=("db",)),)
+
+
+def test_a_failure_that_closes_the_nodes_is_a_cause_without_a_tie() -> None:
+    cib = site("a b", POWER, WEB, "primitive db ocf:vigil:Dummy op start on-fail=standby")
+    assert Cause("web", services=("db",)) in read(broken(cib, "db", "ab"), None, NOW).causes
+
+
 def test_a_bundle_shows_the_error_of_its_container() -> None:
     cib = site("a b", POWER, "bundle app podman image=wrong network control-port=3121")
     for history in cib.iterfind("status//lrm_resource[@id='app-podman-0']"):
