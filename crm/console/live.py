@@ -24,11 +24,12 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.process.garbage import without_collection
 from crm.admin.verbs.tickets import Ticket, tickets_in
 from crm.cib import addresses, xml
 from crm.cib.windows import Window, windows
 from crm.health.status.headline import Headline, Health, headline
-from crm.health.status.merge import is_enough, merged
+from crm.health.status.merge import has_reasons, is_enough, merged
 from crm.health.status.model import ClusterStatus
 from crm.health.status.read import read
 
@@ -118,17 +119,19 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
 
     `names`: the resources that have changed since `known`. Empty: anything may have changed.
     """
-    names = sorted(names) if known is not None and len(names) <= MAX_CHANGED else []
+    is_small = known is not None and len(names) <= MAX_CHANGED and not has_reasons(known.status)
+    names = sorted(names) if is_small else []
     overview = await client.call("status")
     brief = await client.call("cib.brief", resources=names)
     writes = None if brief.get("writes") is None else frozenset(brief["writes"])
 
     def understand() -> Snapshot:
         cib = xml.parse(brief["xml"])
-        status = read(cib, overview, int(time.time()))
-        # The policy engine's model of the cluster refers to itself. Without this, several of them would wait to be
-        # collected.
-        gc.collect()
+        with without_collection():
+            status = read(cib, overview, int(time.time()))
+            # The policy engine's model of the cluster refers to itself, and several of them would wait to be collected.
+            # No collection has made it old, so the pages and the earlier status need no search.
+            gc.collect(1)
         if names and known is not None:
             return replace(known, status=merged(known.status, status))
         return Snapshot(

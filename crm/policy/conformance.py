@@ -7,8 +7,9 @@ from pathlib import Path
 
 from lxml import etree
 
+from agents.common.process.garbage import without_collection
 from crm.policy.render.simulation import render_simulation
-from crm.policy.schedule import schedule, without_collection
+from crm.policy.schedule import schedule
 from crm.policy.state import effective_now
 
 

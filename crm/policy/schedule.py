@@ -13,13 +13,12 @@ become relations, and their effects are propagated. If the finished plan shows a
 
 from __future__ import annotations
 
-import gc
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from agents.common.process.garbage import without_collection
 from crm.policy import refused_migrations
 from crm.policy.actions.collective import create_actions
 from crm.policy.actions.definitions import DefinitionCheck, clear_removed
@@ -220,23 +219,6 @@ def _corrected(
     await_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
     state.problems[:] = problems
     return Transition(constraints, assignment, plan, writer, summarize(plan) if plan.unreachable else summary)
-
-
-@contextmanager
-def without_collection() -> Iterator[None]:
-    """Pause the garbage collector.
-
-    All objects live until the end, so a search for garbage finds none and takes a third of the time. A caller that also
-    writes the graph uses this around both. Otherwise a collection between them would visit all objects of the schedule.
-    """
-    if not gc.isenabled():
-        yield
-        return
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.enable()
 
 
 def _plan(

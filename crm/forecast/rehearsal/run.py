@@ -10,6 +10,7 @@ from typing import Final
 
 from lxml import etree
 
+from agents.common.process.garbage import without_collection
 from crm.admin.verbs.fence.fence_reach import NO_SURVEY, Survey
 from crm.cib import xml
 from crm.forecast.rehearsal import fault_simulation, faults, half_dead, outcome, present_faults
@@ -22,7 +23,6 @@ from crm.forecast.rehearsal.reasons import why_down as why_down
 from crm.forecast.rehearsal.votes import Votes
 from crm.policy.forecast import agent_decides
 from crm.policy.related import related
-from crm.policy.schedule import without_collection
 from crm.policy.state import unpack
 
 WORTH_A_POOL: Final = 40

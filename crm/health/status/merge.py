@@ -45,9 +45,13 @@ def is_enough(old: ClusterStatus, new: ClusterStatus) -> bool:
     The cause of a stop can lie in any other resource or constraint. The notices are those of `old`, so the facts
     behind them must be the same.
     """
-    explained = any(each.reason for status in (old, new) for each in everything(status.resources))
     down = any(health(each) is Health.DOWN for each in new.resources)
-    return not (explained or down) and _facts(old) == _facts(new)
+    return not (has_reasons(old) or has_reasons(new) or down) and _facts(old) == _facts(new)
+
+
+def has_reasons(status: ClusterStatus) -> bool:
+    """Return whether a status says why a resource does not run. A change of any other resource may change that."""
+    return any(each.reason for each in everything(status.resources))
 
 
 def _facts(status: ClusterStatus) -> tuple[object, ...]:

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import gc
 from dataclasses import replace
+from typing import Any
 
 from crm.cib import xml
 from crm.cib.brief import brief
+from crm.console.live import take
 from crm.health.status.merge import merged
 from crm.health.status.read import read
+from crm.policy.model import ClusterState
 
 NOW = 1_800_000_000
 NODES = 4
@@ -85,3 +90,39 @@ def test_a_remote_node_is_known_when_only_its_services_are_read() -> None:
     part = read(brief(whole, frozenset(("a1",))), None, NOW)
     assert [each.name for each in part.nodes] == [each.name for each in whole_status.nodes]
     assert "r1" in {each.name for each in part.nodes}
+
+
+class Daemon:
+    """Answers the console. `asked`: the resources of each request for the CIB."""
+
+    def __init__(self, cib: xml.etree._Element) -> None:
+        self.cib = cib
+        self.asked: list[list[str]] = []
+
+    async def call(self, method: str, resources: Any = ()) -> dict[str, Any]:
+        if method == "status":
+            return {"node": "n1", "dc": "n1", "quorum": {"quorate": True}}
+        self.asked.append(resources)
+        return {"xml": xml.to_text(brief(self.cib, frozenset(resources)))}
+
+
+def test_the_console_reads_only_once_while_a_service_is_down() -> None:
+    daemon = Daemon(cluster({}))
+    known = asyncio.run(take(daemon, "root"))
+    daemon.cib = cluster({"b1": (1, "stop", 0)})
+    known = asyncio.run(take(daemon, "root", known, ["b1"]))
+    assert daemon.asked == [[], ["b1"], []]
+    daemon.asked, daemon.cib = [], cluster({"b1": (1, "stop", 0), "b2": (1, "stop", 0)})
+    found = asyncio.run(take(daemon, "root", known, ["b2"]))
+    assert daemon.asked == [[]]
+    assert found.status.resources == asyncio.run(take(daemon, "root")).status.resources
+
+
+def test_the_console_keeps_no_model_of_the_cluster() -> None:
+    def models() -> int:
+        return sum(type(each) is ClusterState for each in gc.get_objects())
+
+    gc.collect()
+    before = models()
+    asyncio.run(take(Daemon(cluster({"b1": (2, "start", 1)})), "root"))
+    assert models() == before
