@@ -15,7 +15,6 @@ from __future__ import annotations
 import argparse
 import os
 import resource
-import shutil
 import statistics
 import subprocess
 import sys
@@ -25,7 +24,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import labs
+import pacemaker_lab
 from labs import configure
+from pacemaker_lab import CRMSH, DEBIANS, run
 
 from crm.shell.lab import cluster
 from crm.shell.lab.client import ask
@@ -45,28 +46,9 @@ COMMANDS = (
     ("attrd_updater", "-n", "ready", "-U", "1"),
     ("crm", "configure", "show"),
 )
-CRMSH = "/usr/sbin/crm"
 BESIDE_CRMSH = (("status",), ("configure", "show"))
-COROSYNC = """\
-totem {{
-    version: 2
-    cluster_name: commands
-    transport: udpu
-}}
-nodelist {{
-{nodes}}}
-quorum {{
-    provider: corosync_votequorum
-    two_node: 1
-}}
-"""
 WARM = ("OCF_RESOURCE_INSTANCE=d2",)
 COLD = (*WARM, "VIGIL_COLD=1")
-DEBIANS = ("-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8", "SETUPTOOLS_USE_DISTUTILS=stdlib")
-"""Arguments for `env`. Pacemaker and crmsh must not find Vigil's commands.
-
-Without the last one, crmsh takes twice as long on a machine that happens to have setuptools.
-"""
 FIRST_RUNS = 3
 """These are not counted, because they fill caches."""
 Call = tuple[Lab, Sequence[str], Sequence[str]]
@@ -91,13 +73,6 @@ def measure(words: Sequence[str]) -> None:
     print(1000 * (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime), 1000 * took)
 
 
-def run(lab: Lab, node: str, *words: str, text: str = "") -> str:
-    done = cluster.run(lab, node, ["env", *words], input=text, text=True, capture_output=True, timeout=120)
-    if done.returncode:
-        raise SystemExit(f"{' '.join(words)} on {node}: {done.stderr}")
-    return str(done.stdout)
-
-
 def medians(runs: int, *calls: Call) -> list[list[float]]:
     """Let the calls take turns. Return the CPU and wall time of each in milliseconds."""
     rows: list[list[list[str]]] = [[] for _ in calls]
@@ -116,28 +91,6 @@ def two_nodes(name: str) -> Iterator[Lab]:
         yield lab
     finally:
         cluster.down(name)
-
-
-def start_pacemaker(lab: Lab) -> None:
-    """Replace Vigil on the nodes, and wait until Pacemaker runs the configuration."""
-    if not all(lab.disk(node).exists() for node in lab.nodes):
-        raise SystemExit("--crmsh needs root: without disks of their own, the nodes would write the host's files")
-    nodes = "".join(
-        f"node {{\nring0_addr: {lab.address(node)}\nname: {node}\nnodeid: {number}\n}}\n"
-        for number, node in enumerate(lab.nodes, 1)
-    )
-    script = "cat > /etc/corosync/corosync.conf; (corosync && setsid pacemakerd) > /var/log/started.log 2>&1 &"
-    for node in lab.nodes:
-        ask(lab, "stop-vigild", node=node)
-    for node in lab.nodes:
-        run(lab, node, *DEBIANS, "sh", "-ec", script, text=COROSYNC.format(nodes=nodes))
-
-    def await_status(text: str) -> None:
-        run(lab, "n1", *DEBIANS, "sh", "-c", f"until crm_mon -1 | grep -F '{text}'; do sleep 1; done")
-
-    await_status("Online: [ n1 n2 ]")
-    run(lab, "n1", *DEBIANS, CRMSH, "--force", "configure", "load", "update", "-", text=CONFIGURATION)
-    await_status("Promoted: [")
 
 
 def compare_with_warm(lab: Lab, runs: int) -> None:
@@ -180,7 +133,7 @@ def main() -> int:
     if options.on_node:
         measure(options.on_node)
         return 0
-    if options.crmsh and not all(map(shutil.which, (CRMSH, "/usr/sbin/pacemakerd", "/usr/sbin/corosync"))):
+    if options.crmsh and not pacemaker_lab.is_installed():
         parser.error("--crmsh needs Debian's packages crmsh, pacemaker and corosync")
     labs.own_home()
     with two_nodes("commands") as lab:
@@ -191,7 +144,9 @@ def main() -> int:
             compare_with_warm(lab, options.runs)
             return 0
         with two_nodes("pacemaker") as peer:
-            start_pacemaker(peer)
+            pacemaker_lab.start(peer)
+            pacemaker_lab.configure(peer, CONFIGURATION)
+            pacemaker_lab.await_status(peer, "Promoted: [")
             return int(compare_with_crmsh(lab, peer, options.runs))
 
 

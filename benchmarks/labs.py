@@ -39,10 +39,10 @@ def processes(lab: Lab, nodes: Iterable[str]) -> dict[str, list[int]]:
         for pid in ask(lab, "pids", node=node)["pids"]:
             try:
                 words = Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")
+                parent = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
             except OSError:
                 continue  # an agent has ended meanwhile
             kind = KINDS.get(words[words.index("-m") + 1]) if "-m" in words else None
-            parent = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
             if kind == "crm" and int(parent) in found["crm"]:
                 kind = "policy worker"
             if kind:
@@ -102,3 +102,11 @@ def configure(lab: Lab, template: str, **further: str) -> None:
     done = cluster.run(lab, lab.nodes[0], command, input=text, text=True, capture_output=True)
     if done.returncode:
         raise SystemExit(f"the configuration is refused: {done.stderr}")
+
+
+def stop_vigil(lab: Lab, limit_s: float) -> None:
+    """End Vigil on all nodes, so that something else can take its place."""
+    cluster.wait_for(lambda: cluster.online(lab) == set(lab.nodes), limit_s, "the cluster has not formed")
+    for node in lab.nodes:
+        ask(lab, "stop-vigild", node=node)
+    cluster.wait_for(lambda: not processes(lab, lab.nodes).get("vigild"), limit_s, "vigild does not end")
