@@ -9,7 +9,9 @@ from test_guest_in_maintenance import cluster_with
 from test_live_migration_meanwhile import prefer
 
 from agents.types import OcfCode, Operation, OperationResult
+from crm.core.controller.transitions.graph import Graph
 from crm.daemon.base import clock
+from crm.daemon.cib.automatic_changes import DC_VERSION
 from crm.daemon.executor.remotes import Remotes
 from crm.health.status import spare_checks
 from crm.policy import spares
@@ -17,6 +19,7 @@ from crm.policy.state import unpack
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
+from crm.simulator.cluster.crm import SimulatedPolicy
 
 ROUND_MS = 11_000
 
@@ -257,3 +260,39 @@ def test_a_machine_that_arrives_during_a_check_is_no_second_copy() -> None:
         assert (places(run), world.watch.counts.events.get("spare_checked")) == (["n2"], None)
 
     passes(story, checked(cluster("Moving", inside="")))
+
+
+@pytest.mark.parametrize(("remotes", "lists_again"), [(0, False), (1, True)])
+def test_the_loss_of_the_dc_needs_a_new_list_only_with_remote_nodes(
+    remotes: int, lists_again: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    listers: list[str] = []
+    list_checks = SimulatedPolicy.list_checks
+
+    async def note(self: SimulatedPolicy, document: bytes, member: str, epoch_s: int) -> Graph | None:
+        listers.append(member)
+        return await list_checks(self, document, member, epoch_s)
+
+    def story(run: Course) -> None:
+        world, dc = run.world, run.world.dc()
+        world.run_for(30_000)  # The first round has begun, and lasts for more than 100 s.
+        listers.clear()
+        world.cut_power(dc.node_id)
+        world.run_for(10_000)
+        calls = listen(run)
+        world.run_for(20_000)
+        survivors = {"n1", "n2", "n3"} - {dc.name}
+        assert survivors <= {call.node for call in calls}
+        assert set(listers) == (survivors if lists_again else set())
+        listers.clear()
+        world.power_on(dc.node_id)
+        world.run_for(30_000)
+        assert survivors <= set(listers)
+
+    monkeypatch.setattr(SimulatedPolicy, "list_checks", note)
+    configuration = cluster_with("machine") if remotes else cluster()
+    configuration.options |= {"spare-check-interval": "120s", "stonith-action": "off"}
+    # Without these, the new DC would change the configuration.
+    configuration.options |= {"dc-version": DC_VERSION, "cluster-infrastructure": "vigil"}
+    configuration.resources += [primitive(f"q{number:02}") for number in range(40)]
+    passes(story, configuration, remotes=remotes)

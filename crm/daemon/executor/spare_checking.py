@@ -2,11 +2,13 @@
 executors.
 
 Each member asks its own worker for the list of checks: once in each round, and again when the list may be outdated.
+That costs as much as a decision. So the loss of another member alone does not outdate the list.
 """
 
 from __future__ import annotations
 
 import asyncio
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from crm.cib import xml
@@ -21,13 +23,35 @@ from crm.daemon.base.tasks import Tasks
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from lxml.etree import _Element
+
     from crm.core.controller.core import Controller
     from crm.core.controller.effects import Effect
     from crm.daemon.cib.replication import Replication
     from crm.daemon.scheduler.client import PolicyClient
+    from messaging.types import View
 
 LIST_ATTEMPTS: Final = 10
 """Attempts to get the list for an urgent check, one in each second. After them, the round finds the copy."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Basis:
+    """What a list was made from. Old parameters could mean another service.
+
+    `document` is another object after a join has replaced the CIB, whose version alone does not prove equality.
+    """
+
+    document: _Element
+    version: tuple[str | None, str | None]
+    view: View | None
+
+    def has_only_lost_members(self, before: _Basis) -> bool:
+        """Return whether nothing else has changed since `before`."""
+        old, new = before.view, self.view
+        if old is None or new is None or replace(self, view=old) != before:
+            return False
+        return new.quorate == old.quorate and new.group < old.group and set(new.members) <= set(old.members)
 
 
 class SpareChecking:
@@ -52,7 +76,7 @@ class SpareChecking:
         self._timer: asyncio.TimerHandle | None = None
         self._due_ms = 0
         self._checks = Graph(())
-        self._listed_for: tuple[object, ...] = ()
+        self._listed_for: _Basis | None = None
         self._listed_until_s: int | None = None
         self._is_busy = False
         self._is_closed = False
@@ -141,12 +165,14 @@ class SpareChecking:
         return controller.synced and not (controller.shutting_down or controller.unsent or self._is_closed)
 
     @property
-    def _basis(self) -> tuple[object, ...]:
-        """The configuration and the view for which a list holds. Old parameters could mean another service."""
-        document, view = self._cib.document, self._controller.view
-        return document.get("admin_epoch"), document.get("epoch"), None if view is None else view.view_id
+    def _basis(self) -> _Basis:
+        document = self._cib.document
+        return _Basis(document, (document.get("admin_epoch"), document.get("epoch")), self._controller.view)
 
     @property
     def _is_listed(self) -> bool:
-        expired = self._listed_until_s is not None and self._listed_until_s <= epoch_s()
-        return self._listed_for == self._basis and not expired
+        basis, listed_for = self._basis, self._listed_for
+        if listed_for is None or (self._listed_until_s is not None and self._listed_until_s <= epoch_s()):
+            return False
+        # This member may get the remote nodes of a lost one, and then has to check them.
+        return basis == listed_for or (basis.has_only_lost_members(listed_for) and not self._cib.inventory.remote_nodes)
