@@ -50,6 +50,7 @@ class MemberFacts:
         self._node = node
         self._view: View | None = None
         self._own: Facts = {}
+        self._looked_in: View | None = None
         self._heard: dict[int, Facts | None] = {}
         """None for a member before 0.5.0."""
         self._sent: dict[int, Facts] = {}
@@ -102,7 +103,10 @@ class MemberFacts:
         member = params["member"]
         if member in self._others():
             self._heard[member] = params["facts"]
-        await self._look()
+        # Each member asks after a new view. One look answers all of them, unless a fault may have begun or ended.
+        view = self._node.controller.view
+        if params["facts"] or self._own or view is None or view is not self._looked_in:
+            await self._look()
         if self._sent.get(member) != self._own:  # This answer may come too late.
             self._sent.pop(member, None)
         return self._own
@@ -110,7 +114,7 @@ class MemberFacts:
     # --- this member -------------------------------------------------------------------------------------------------
 
     async def _look(self) -> None:
-        node = self._node
+        node, view = self._node, self._node.controller.view
         if self._reading is None or self._reading.done():  # A disk that hangs holds up one thread, and no answer.
             self._reading = asyncio.create_task(self._read_disk())
             await asyncio.wait([self._reading], timeout=ANSWER_S / 2)
@@ -144,6 +148,7 @@ class MemberFacts:
             "stopped": ["policy worker"] if node.policy.pid is None else [],
         }
         self._own = {name: value for name, value in facts.items() if value}
+        self._looked_in = view
 
     def _advice(self, unsaved: Unsaved) -> str:
         """Return what the operator can do about a disk that does not save the configuration."""
