@@ -1,14 +1,16 @@
 """Measures the processor time of `crm rehearse` for growing clusters of several shapes.
 
-Usage: python benchmarks/rehearsal.py [--sizes 100,1000] [--shapes plain,groups] [--compare]
+Usage: python benchmarks/rehearsal.py [--sizes 100,1000] [--shapes plain,groups] [--compare] [--calls]
 
 Each cluster has three nodes and is idle. The time includes the text of the report, but not the imports. `--compare`
 also plays each fault alone, and checks that the answers are equal. That takes minutes from 200 resources on.
+`--calls` counts the function calls instead. Their number depends neither on the load nor on the processor's caches.
 """
 
 from __future__ import annotations
 
 import argparse
+import cProfile
 import time
 from collections.abc import Callable
 
@@ -111,19 +113,29 @@ def measure(cib: etree._Element, *, compare: bool) -> tuple[float, int]:
     return took_s, len(found.results)
 
 
+def count_calls(cib: etree._Element) -> tuple[float, int]:
+    """Return the millions of function calls, and the number of faults."""
+    profile = cProfile.Profile()
+    _, faults = profile.runcall(measure, cib, compare=False)
+    return sum(each.callcount for each in profile.getstats()) / 1e6, faults
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--sizes", default="100,1000", help="numbers of resources")
     parser.add_argument("--shapes", default=",".join(SHAPES))
-    parser.add_argument("--compare", action="store_true")
+    way = parser.add_mutually_exclusive_group()
+    way.add_argument("--compare", action="store_true")
+    way.add_argument("--calls", action="store_true")
     given = parser.parse_args()
-    print(f"{'shape':<10} {'resources':>9} {'faults':>6} {'CPU s':>7} {'growth':>6}")
+    print(f"{'shape':<10} {'resources':>9} {'faults':>6} {'M calls' if given.calls else 'CPU s':>7} {'growth':>6}")
     for shape in given.shapes.split(","):
-        first_s = 0.0
+        first = 0.0
         for size in map(int, given.sizes.split(",")):
-            took_s, faults = measure(cluster(SHAPES[shape](size)), compare=given.compare)
-            first_s = first_s or took_s
-            print(f"{shape:<10} {size:>9} {faults:>6} {took_s:>7.2f} {took_s / first_s:>6.1f}", flush=True)
+            cib = cluster(SHAPES[shape](size))
+            cost, faults = count_calls(cib) if given.calls else measure(cib, compare=given.compare)
+            first = first or cost
+            print(f"{shape:<10} {size:>9} {faults:>6} {cost:>7.2f} {cost / first:>6.1f}", flush=True)
 
 
 if __name__ == "__main__":
