@@ -107,7 +107,8 @@ def start_pacemaker(lab: Lab, text: str) -> str:
         install(lab, node, f"/usr/sbin/{switch.name}", switch.read_text())
     pacemaker_lab.start(lab, lab.timers.deadtime_ms)
     pacemaker_lab.configure(lab, text)
-    run(lab, "n1", *DEBIANS, "crm_resource", "--wait")
+    # Under the load of all probes, the command can lose its connection to the CIB.
+    run(lab, "n1", *DEBIANS, "sh", "-c", "until crm_resource --wait; do sleep 1; done")
     return run(lab, "n1", *DEBIANS, "crmadmin", "--dc_lookup").split()[-1]
 
 

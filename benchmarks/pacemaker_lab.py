@@ -7,7 +7,7 @@ import shutil
 import labs
 
 from crm.shell.lab import cluster
-from crm.shell.lab.layout import Lab
+from crm.shell.lab.layout import Lab, LabError
 
 CRMSH = "/usr/sbin/crm"
 COROSYNC = """\
@@ -46,7 +46,7 @@ def run(lab: Lab, node: str, *words: str, text: str = "") -> str:
     """Run `env` with these words on a node, and return the output."""
     done = cluster.run(lab, node, ["env", *words], input=text, text=True, capture_output=True, timeout=LIMIT_S)
     if done.returncode:
-        raise SystemExit(f"{' '.join(words)} on {node}: {done.stderr}")
+        raise LabError(f"{' '.join(words)} on {node}: {done.stderr}")
     return str(done.stdout)
 
 
