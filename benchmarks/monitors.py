@@ -5,6 +5,7 @@ Usage: python benchmarks/monitors.py [--rate 500] [--interval 1] [--seconds 20] 
 
 As many resources as `--rate` needs are started and watched through the executor and the runner, as crm does it; each
 monitor is a process of the agent. A monitor's lateness is the time from when it was due to the start of its agent.
+A monitor is due one interval after its last end, so the measured rate is always below `--rate`.
 """
 
 from __future__ import annotations
