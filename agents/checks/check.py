@@ -110,6 +110,8 @@ class Result:
     """The units, containers and processes that work for it. Only the node's own observer gets them."""
     udp: Sequence[tuple[str, int]] | None = None
     """Like `listens`, for the UDP sockets of a running unit. None: unknown, as on a node of 0.5.0."""
+    containers: Mapping[str, str] = field(default_factory=dict)
+    """The state of each container of a Compose project, in words."""
     runs_s: Sequence[int] = ()
     """The last and the next run of a timer, in seconds since 1970. 0: there is none."""
 

@@ -67,7 +67,11 @@ def offers(*, fencing: bool) -> dict[str, list[AgentChoice]]:
     if not fencing:
         text = "Your application: systemd units behind one address, with a health check"
         wizards.insert(0, AgentChoice("protect", "application", text, "/configuration/form/protect"))
-        for kind, text in (("container", "A container of podman"), ("vm", "A virtual machine of libvirt")):
+        for kind, text in (
+            ("container", "A container of podman"),
+            ("vm", "A virtual machine of libvirt"),
+            ("compose", "A project of Docker Compose, with its data and images"),
+        ):
             form = f"/configuration/form/protect-{kind}"
             wizards.insert(1, AgentChoice(f"protect --{kind}", "application", f"{text}, checked on each node", form))
         kinds = {f"Other agents of {each}": ("ocf", each) for each in agents.providers()}

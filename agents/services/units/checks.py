@@ -19,6 +19,7 @@ from agents.common.foreign_text import command_line, unescape_path
 from agents.common.net import routed
 from agents.runner.host import has_systemd
 from agents.runner.systemd.triggers import aliases
+from agents.services.compose.checks import add_report
 from agents.services.units import address as addresses
 from agents.services.units import cron_jobs, inspection, sockets
 from agents.services.units.facts import Place, Unit, is_cron_unit
@@ -51,6 +52,7 @@ def unit(check: Check) -> Result:
     udp = inspection.udp_of(family)[:MAX_UDP] if found.running else None
     # A restart by hand may open other addresses.
     watched += [f"/proc/{each.get('MainPID')}" for each in family[:1] if udp]
+    more = add_report(more, found.name)
     return replace(
         more,
         udp=udp,

@@ -35,7 +35,7 @@ def _guard(order: Order) -> None:
     records.save(replace(record, units=sorted({*record.units, *order.units}), guarded=True))
     for unit in order.units:
         durable.write(records.guard_file(unit), text)
-    if not order.units:
+    if not order.units or order.is_for_compose:
         durable.write(records.boot_file(order.name), settings.absence(order.folders))
     run("systemctl", "daemon-reload")
 

@@ -75,7 +75,7 @@ def copy_in(order: Order, tell: Tell, *, last: bool) -> None:
             records.save(replace(record, compared_ns=time.time_ns()))
     _copy(order.name, {Path(each): stored(order.name, each) for each in order.folders}, tell, last=last)
     if last:
-        tops = [stored(order.name, each) for each in order.folders]
+        tops = [] if order.is_for_compose else [stored(order.name, each) for each in order.folders]
         table = owners.of_files(
             (top / name, found) for top in tops for name, found in chain([("", top.stat())], copying.walk(top))
         )

@@ -20,6 +20,9 @@ HOME: Final = "/var/lib/vigil-volumes"
 """Has the records, and the files that serve as disks."""
 ARRIVALS: Final = Path("/run/vigil-volumes/arrivals")
 """Has a file for each volume whose copy has not been judged since DRBD has started (`lineage`)."""
+COMPOSE_HOME: Final = "/var/lib/vigil-compose"
+COMPOSE_UNIT: Final = "compose-project-"
+"""The folder and the beginning of the units of `agents.services.compose`."""
 MIB: Final = 1 << 20
 NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 DEVICE: Final = re.compile(r"/dev/[A-Za-z0-9_.:+=@/-]+")
@@ -134,6 +137,11 @@ class Order:
             ipaddress.ip_address(each)
         for mistake in mistakes(self.folders):
             raise ValueError(mistake)
+
+    @property
+    def is_for_compose(self) -> bool:
+        """Whether Docker's containers use the folders. They know owners only by number, so no id may be mapped."""
+        return any(each.startswith(COMPOSE_UNIT) for each in self.units)
 
     def text(self) -> str:
         values = asdict(self)

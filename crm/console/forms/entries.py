@@ -22,7 +22,7 @@ from crm.admin.editing.grammar.secrets import restore
 from crm.admin.verbs.secrecy import Secrets
 from crm.cib import ownership, xml
 from crm.cib.settling import settle_edit
-from crm.console.forms import cluster, constraints, guests, protecting, resources, wizards
+from crm.console.forms import cluster, compose, constraints, guests, protecting, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
 from crm.workflows.driver.plan import Work
 
@@ -81,6 +81,7 @@ KINDS: Final[Mapping[str, Callable[[Source], Form]]] = {
     "protect": protecting.protect,
     "protect-vm": guests.machine,
     "protect-container": guests.container,
+    "protect-compose": compose.project,
     "unprotect": protecting.unprotect,
     "primitive": resources.new_primitive,
     "group": resources.new_group,

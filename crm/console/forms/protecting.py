@@ -11,7 +11,7 @@ from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.workflows.driver.plan import Work
 from crm.workflows.protect import proposal
-from crm.workflows.protect.data import release
+from crm.workflows.protect.compose import release
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.guests.resources import guests
 from crm.workflows.protect.request import ProtectRequest

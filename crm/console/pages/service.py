@@ -108,6 +108,7 @@ def _facts(snapshot: Snapshot, cib: _Element, service: Service) -> Iterator[tupl
     own = [each for each in configured(cib) if each.name in tops]
     yield "Address", list(dict.fromkeys(ip for top in tops for ip in snapshot.addresses.get(top, ())))
     yield "Units", [unit for each in own for unit in each.units]
+    yield "Containers", [f"{each.name} {each.state}" for each in snapshot.status.containers if each.service in tops]
     yield "Health check", [secrecy.covered(check) for each in own for check in each.checks]
     claimed = [claim for each in own for other in each.others for claim in claims.of(settings, other)]
     for kind, heading in _DATA.items():

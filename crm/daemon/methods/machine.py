@@ -5,8 +5,10 @@ The console asks at each update of a page. So these are no node steps, which wou
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from agents.common.ipc import errors
@@ -17,6 +19,7 @@ from agents.runner.environment import base_environment
 from agents.runner.paths import AgentPaths
 from agents.runner.systemd import journal
 from agents.runner.systemd.units import unit_name
+from agents.services.compose.facts import find_project
 from crm.api.server import Call
 from crm.cib.settings import Reader
 from crm.daemon.methods.base import NodeMethods
@@ -24,6 +27,8 @@ from crm.daemon.methods.base import NodeMethods
 MACHINE: Final = "node.machine"
 JOURNAL: Final = "resource.journal"
 ANSWER_S: Final = 3.0
+LOGS_S: Final = 1.0
+"""Time for the logs of a Compose project's containers."""
 MAX_LINES: Final = 200
 
 
@@ -50,7 +55,7 @@ class MachineMethods(NodeMethods):
         if not units:
             raise ApiError(errors.NOT_FOUND, f"{name} has no systemd unit; expected a resource with one")
         order = {"units": units, "limit": limit}
-        return await self.ask_member(call.need_text("node"), JOURNAL, order, self._own_journal, ANSWER_S)
+        return await self.ask_member(call.need_text("node"), JOURNAL, order, self._own_journal, ANSWER_S + LOGS_S)
 
     async def _own_machine(self, _: dict[str, Any]) -> dict[str, Any]:
         links = []
@@ -62,6 +67,14 @@ class MachineMethods(NodeMethods):
         environment = base_environment(AgentPaths.from_environment())
         if (lines := await journal.excerpt(order["units"], order["limit"], environment, ANSWER_S - 1)) is None:
             raise ApiError(errors.FAILED, "journalctl has failed, or gives no answer")
+        for project in filter(None, map(find_project, order["units"])):
+            from agents.services.compose import logs  # Most daemons never need it.
+
+            try:
+                reading = in_loose_thread(partial(logs.read, project, order["limit"]))
+                lines += await asyncio.wait_for(reading, LOGS_S)
+            except TimeoutError:
+                lines.append(f"Docker has not given the logs of {project} in time.")
         return {"lines": lines}
 
 

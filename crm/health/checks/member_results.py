@@ -17,6 +17,7 @@ Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
 _OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents", "chosen", "generated", "has_drbd")
 _OF_WRITES: Final = ("follows", "dispensable", "observed_s")
+_OF_UNITS: Final = ("runs_s", "unordered", "containers")
 _OF_FIREWALLS: Final = ("forwarded", "own", "open_on", "silence")
 
 
@@ -32,11 +33,7 @@ def rows_of(rounds: CheckSchedule, now_ms: int) -> list[Row]:
             "obstacles": list(map(asdict, entry.result.obstacles)),
             **{name: getattr(entry.result, name) for name in ("shared", "files", "listens", "answered")},
             **({} if entry.result.udp is None else {"udp": entry.result.udp}),
-            **{
-                name: value
-                for name in (*_OF_FIREWALLS, "runs_s", "unordered")
-                if (value := getattr(entry.result, name))
-            },
+            **{name: value for name in (*_OF_FIREWALLS, *_OF_UNITS) if (value := getattr(entry.result, name))},
             **{name: getattr(entry.result, name) for name in _OF_WRITES if entry.result.writers},
             **{
                 name: getattr(entry.result, name)

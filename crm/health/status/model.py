@@ -188,6 +188,16 @@ class FailCount:
 
 
 @dataclass(frozen=True, slots=True)
+class ContainerStatus:
+    """A container of a Compose project. `state` has the words that follow its name."""
+
+    service: str
+    node: str
+    name: str
+    state: str
+
+
+@dataclass(frozen=True, slots=True)
 class Spare:
     """A node that is meant to take a service over. The times are in seconds since 1970.
 
@@ -243,6 +253,7 @@ class ClusterStatus:
     acceptances: Mapping[str, str] = field(default_factory=dict, hash=False)
     """See `crm.cib.records.acceptances`."""
     spares: tuple[Spare, ...] = ()
+    containers: tuple[ContainerStatus, ...] = ()
 
     @property
     def notices(self) -> tuple[Notice, ...]:

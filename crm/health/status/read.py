@@ -16,7 +16,7 @@ from crm.cib.records import acceptances
 from crm.health.absence import history_in
 from crm.health.checks.results import Results
 from crm.health.row import Health
-from crm.health.status import conditions, last_served, maintenance_pages, notices, standby, updating
+from crm.health.status import conditions, containers, last_served, maintenance_pages, notices, standby, updating
 from crm.health.status.missing_address import missing_address
 from crm.health.status.model import Cause, ClusterStatus, Daemon, FailCount, Failure, NodeStatus
 from crm.health.status.resources import Resources, is_internal
@@ -88,6 +88,7 @@ def of_state(
         now=now,
         found=maintenance_pages.without_echoes(state, (*found, *conditions.read(results, found), *drills)),
         spares=spares,
+        containers=tuple(containers.read(state, results)),
         acceptances=acceptances.read(cib, now),
         checks=results.checks,
         nodes=tuple(_node(state, node, about) for node in state.nodes),

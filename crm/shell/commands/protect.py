@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Final
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
 app = typer.Typer(add_completion=False)
 
 _TWO_ADDRESSES: Final = "--ip is given twice; expected one address. More can be added with:  crm script run virtual-ip"
+_ONE_KIND: Final = "expected either units, or --vm NAME, or --container NAME, or --compose FOLDER"
+_OWN_FOLDERS: Final = "--compose finds its folders and their node itself; expected only --data FOLDER for further ones"
 
 _Words = list[str] | None
 _Units = Annotated[_Words, typer.Argument(metavar="[UNIT]...", help="systemd units, in the order of their start.")]
@@ -59,6 +62,9 @@ _ReloadWith = Annotated[
 _Vm = Annotated[str, typer.Option("--vm", metavar="NAME", help="A virtual machine of libvirt.")]
 _Live = Annotated[bool | None, typer.Option("--live/--no-live", help="Whether the machine moves by live migration.")]
 _Container = Annotated[str, typer.Option("--container", metavar="NAME", help="A container of podman.")]
+_Compose = Annotated[
+    str, typer.Option("--compose", metavar="FOLDER", help="A running project of Docker Compose, with data and images.")
+]
 _Image = Annotated[str, typer.Option("--image", metavar="IMAGE", help="The container's image.")]
 _Publish = Annotated[
     _Words, typer.Option("--publish", metavar="PORT:INSIDE", help="A port of the container. Repeatable.")
@@ -143,9 +149,10 @@ def protect(
     dns_servers: _DnsServers = None,
     dns_ttl: _DnsTtl = "",
     dns_command: _DnsCommand = "",
+    compose: _Compose = "",
     cron: _Cron = None,
 ) -> None:
-    """Keep systemd units, a virtual machine or a container running.
+    """Keep systemd units, a virtual machine, a container or a Compose project running.
 
     Checks every node, proposes the folders and units that belong to it, takes running units over without a restart, and
     asks the address from another node. Repeat it to check or change the service. crm unprotect gives it back. With only
@@ -164,8 +171,10 @@ def protect(
     _refuse(
         (checks and no_check, "--check and --no-check contradict each other"),
         (ip and len(ip) > 1, _TWO_ADDRESSES),
-        (sum(map(bool, (units, vm, container))) != 1, "expected either units, or --vm NAME, or --container NAME"),
+        (sum(map(bool, (units, vm, container, compose))) != 1, _ONE_KIND),
+        (compose and any((folders, no_folders, exclude, source, reload_on, reload_with, as_proposed)), _OWN_FOLDERS),
     )
+    units, data = _with_project(compose, units, data)
     stored = DataRequest.of(data or (), data_size, data_device or (), source)
     source = "" if data and not folders else source
     files = FolderRequest.of(folders or (), no_folders or (), exclude or (), reload_on or (), reload_with, source)
@@ -193,7 +202,14 @@ def protect(
         else GuestRequest(agent, vm or container, places, live, address, image, options, needed, wanted)
     )
     wish = wish.with_cron(cron or ()) if isinstance(wish, ProtectRequest) else wish
-    _fulfil(context, wish, stored, as_json=as_json, accepted=as_proposed)
+    _fulfil(context, wish, stored, as_json=as_json, accepted=as_proposed, is_project=bool(compose))
+
+
+def _with_project(folder: str, units: _Words, data: _Words) -> tuple[_Words, _Words]:
+    """Return the units and the folders of a wish. A project stands for a unit, and its folder is the first one."""
+    from crm.workflows.protect.compose.request import UNKNOWN_UNIT
+
+    return ([UNKNOWN_UNIT], [os.path.abspath(folder), *(data or ())]) if folder else (units, data)  # noqa: PTH100
 
 
 def _refuse(*mistakes: tuple[object, str]) -> None:
@@ -212,10 +228,18 @@ def _pairs(**options: _Words) -> tuple[tuple[str, str], ...]:
 
 
 def _fulfil(
-    context: typer.Context, wish: ProtectRequest | GuestRequest, data: DataRequest, *, as_json: bool, accepted: bool
+    context: typer.Context,
+    wish: ProtectRequest | GuestRequest,
+    data: DataRequest,
+    *,
+    as_json: bool,
+    accepted: bool,
+    is_project: bool,
 ) -> None:
     from crm.shell.run_workflow import Dialog, carry_out
     from crm.workflows.protect import proposal
+    from crm.workflows.protect.compose import adopt as compose
+    from crm.workflows.protect.compose.request import ComposeRequest
     from crm.workflows.protect.data import adopt
     from crm.workflows.protect.request import ProtectRequest
 
@@ -224,5 +248,7 @@ def _fulfil(
         if isinstance(wish, ProtectRequest)
         else partial(adopt.plan, wish=wish, data=data)
     )
+    if is_project and isinstance(wish, ProtectRequest):
+        plan = partial(compose.plan, wish=ComposeRequest(wish, data))
     work = carry_out(Dialog(shell := shell_of(context), "Still unprotected:"), plan, as_json=as_json)
     (shell.warn if as_json else shell.say)(f"To prove the failover by doing it:  crm drill {work.name}")

@@ -26,6 +26,6 @@ def unprotect(
     Its units are enabled on the node where they run. That node keeps the address until its next boot.
     """
     from crm.shell.run_workflow import Dialog, carry_out
-    from crm.workflows.protect.data import release
+    from crm.workflows.protect.compose import release
 
     carry_out(Dialog(shell_of(context)), partial(release.plan, name=name), as_json=as_json)

@@ -17,7 +17,7 @@ from rich.text import Text
 
 from crm.admin.verbs.replicas.replication import Progress
 from crm.health.row import Level
-from crm.health.status import last_served
+from crm.health.status import containers, last_served
 from crm.health.status.conditions import age_text
 from crm.health.status.headline import shown_notices
 from crm.health.status.model import (
@@ -111,6 +111,7 @@ def render(status: ClusterStatus, style: Style) -> list[Text]:
         _section("Moves and bans", (line for ban in status.bans if not ban.expired for line in _ban(ban, style)))
     )
     lines.extend(_section("Replication", _replication(status, style)))
+    lines.extend(_section("Containers", (Text(f"  {each}") for each in containers.describe(status.containers))))
     lines.extend(_section("Spares (crm drill RESOURCE tries them)", _spares(status, style)))
     lines.extend(_section("Failures", _failures(status, style)))
     lines.extend(_section("Fencing", _fencing(status, style)))

@@ -68,7 +68,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         return lines
     from crm.admin.verbs import migrations
     from crm.health.row import Level
-    from crm.health.status import last_served
+    from crm.health.status import containers, last_served
     from crm.health.status.headline import shown_notices, stopped_service
     from crm.health.status.read import of_state
     from crm.health.status.verdict import absent, fencing_of, why_absent
@@ -98,6 +98,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         *(line for notice in others for line in _notice(notice)),
         *(f"  {line}" for line in migrations.under_way(state.all_resources)),
         *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),
+        *(f"  {line}" for line in containers.describe(status.containers)),
         *(f"  {line}" for line in last_served.sentences(status.spares)),
     ]
 

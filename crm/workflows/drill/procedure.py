@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.runner.systemd.units import unit_name
 from crm.admin.commands.command import ANYBODY, Author
 from crm.admin.commands.switchover import LIMIT_S
 from crm.admin.verbs import attributes, lifecycle
@@ -38,6 +39,7 @@ from crm.workflows.drill.drilled_service import refusal
 from crm.workflows.drill.lease import Lease
 from crm.workflows.drill.plan import Drill, behind, check_ready, not_allowed
 from crm.workflows.drill.result import Outcome, Result, Visit
+from crm.workflows.protect.compose import nodes as compose
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -273,6 +275,8 @@ class _Procedure:
         outcome = Outcome.SERVED if proof.clients is Grade.PROVEN else Outcome.UNTESTED
         is_client = any(each.is_a_clients for each in asked)
         visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered, ttl_s=names.ttl_s(seen))
+        units = (unit_name(each.type) for each in self._subject.leaves(self._look(node)))
+        visit = replace(visit, containers=compose.describe_containers(self._target, node, units))
         return replace(visit, passed=proof.passed, untested=untested, is_asked=is_client or bool(proof.passed))
 
     def _look(self, node: str = "") -> ClusterState:

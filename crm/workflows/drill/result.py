@@ -41,6 +41,8 @@ class Visit:
     is_asked: bool = True
     """False if only the monitors have judged the service."""
     ttl_s: int = 0
+    containers: tuple[str, ...] = ()
+    """A sentence about each container of a Compose project there."""
 
     def with_gap(self, measured_s: float | None) -> Visit:
         return replace(self, gap_s=None if measured_s is None else round(measured_s + self.ttl_s, 1))
@@ -97,7 +99,8 @@ class Result:
 
     @property
     def done(self) -> list[str]:
-        return [text for text, outcome in self._sentences() if outcome.has_run]
+        told = [text for text, outcome in self._sentences() if outcome.has_run]
+        return [*told, *(f"On {each.node}, {text}" for each in self.visits for text in each.containers)]
 
     @property
     def failures(self) -> list[str]:

@@ -13,5 +13,6 @@ interruption, and after edits by hand.
     release    plans `crm unprotect`
     needs      ties it to a database or another service
     folders    lets files follow a service
+    compose    takes over a project of Docker Compose
     guests     does the same for virtual machines and containers
 """

@@ -134,13 +134,24 @@ def volume_job(order: Values, member: Member) -> Values:
     return {**order, "commands": str(member.run_dir / COMMANDS_FOLDER)}
 
 
+def of_compose(call: Call) -> Values:
+    from agents.services.compose.facts import Order
+
+    call.only("node", "step", "order")
+    try:
+        order = Order.of(call.need_text("order"))
+    except ValueError as error:
+        raise ApiError(errors.BAD_REQUEST, f"order: {error}") from None
+    return {"order": order.text(), "name": order.name}
+
+
 def of_fencing(call: Call) -> Values:
     texts = ("watchdog", "disk", "use", "arbiter", "certificate")
     call.only("node", "step", "timeout_s", *texts)
     return {**{name: call.text(name, "") for name in texts}, "timeout_s": call.integer("timeout_s", 0)}
 
 
-def fencing_job(order: Values, member: Member) -> Values:
+def resolved_job(order: Values, member: Member) -> Values:
     return {**order, "resolved": str(member.run_dir / "resolved.json")}
 
 

@@ -58,13 +58,14 @@ NAME: Final = Program("agents.network.names", "name.step", orders.of_name)
 FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect", orders.of_folders)
 LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine", orders.of_ledger, orders.ledger_job)
 VOLUME: Final = Program("agents.storage.drbd", "volume.step", orders.of_volume, orders.volume_job)
+COMPOSE: Final = Program("agents.services.compose", "compose.step", orders.of_compose, orders.resolved_job)
 ARRIVAL: Final = Program("agents.storage.drbd.arrival", "volume.arrival")
 ARRIVAL_STEPS: Final = {
     **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer")},
     "prove": Step(ARRIVAL, "prove", 30 * DAY_S),
 }
 """The daemons run these by themselves, and no client can ask for them."""
-FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step", orders.of_fencing, orders.fencing_job)
+FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step", orders.of_fencing, orders.resolved_job)
 DATABASE: Final = Program("agents.databases.setup", "database.step", arguments=("service",))
 FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
 
@@ -84,6 +85,13 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(GUEST, "take", 120, "took {name} over from libvirt on {node}"),
         Step(GUEST, "give", 120, "gave {name} back to libvirt on {node}"),
         Step(GUEST, "autostart", 120, "let libvirt start {name} at boot on {node}"),
+    ),
+    "compose.inspect": (Step(COMPOSE, "inspect", 300),),
+    "compose.prepare": (
+        Step(COMPOSE, "install", HOUR_S, "wrote the units of the project {name} on {node}"),
+        Step(COMPOSE, "fetch", DAY_S, "copied the images of the project {name} to {node}"),
+        Step(COMPOSE, "adopt", HOUR_S, "let a unit stand for the containers of the project {name} on {node}"),
+        Step(COMPOSE, "remove", HOUR_S, "removed the units of the project {name} from {node}"),
     ),
     "name.inspect": (Step(NAME, "inspect", 50),),
     "folders.inspect": (Step(FOLDERS, "inspect", LOOK_S),),

@@ -21,6 +21,7 @@ from crm.workflows.steps import orders, table
 PARAMETERS = {
     "application.prepare": {"node": "n1", "units": "a.service\nb.service", "ip": "192.0.2.9"},
     "guest.prepare": {"node": "n1", "agent": "VirtualMachine", "name": "mail"},
+    "compose.prepare": {"node": "n1", "order": '{"name": "shop"}'},
     "volume.prepare": {"node": "n1", "order": '{"name": "shop"}'},
     "fencing.prepare": {"node": "n1", "disk": "/dev/{x}"},
     "database.prepare": {"service": "redis", "servers": "n1 n2", "ip": "192.0.2.9"},

@@ -1,0 +1,37 @@
+"""Adds what the keeper of a project has found to the check of the project's unit."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+from agents.checks.check import Result, stamps
+from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import command_line
+from agents.runner.unit_properties import show
+from agents.services.compose import facts
+
+
+def locate_report(project: str) -> Path:
+    return facts.RUN / f"{project}.conf"  # With this ending, a new content repeats the check at once.
+
+
+def add_report(result: Result, unit: str) -> Result:
+    if not (project := facts.find_project(unit)) or not (facts.HOME / f"{project}.json").exists():
+        return result
+    keeper, file = facts.name_keeper(project), locate_report(project)
+    shown, containers = show(keeper), {}
+    if shown.get("ActiveState") != "active":
+        cause = f"{keeper} does not run, so an update of {project} is neither noted nor copied"
+        start = command_line(("systemctl", "enable", "--now", keeper))
+        found = [HostProblem(Unmet.PART_DOWN, cause, "start it", start, item=keeper)]
+    else:
+        report = json.loads(file.read_bytes()) if file.exists() else {}
+        lacks = report.get("lacks", {"unknown": "it has not compared its images yet"})
+        containers = report.get("containers", {})
+        remedy = "if that lasts, see", "crm help recipes/compose"
+        found = [HostProblem(Unmet.SOFTWARE_MISSING, cause, *remedy, item=item) for item, cause in lacks.items()]
+    watched = stamps(file, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
+    obstacles = (*result.obstacles, *found)
+    return replace(result, obstacles=obstacles, containers=containers, stamps={**result.stamps, **watched})

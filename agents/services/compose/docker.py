@@ -1,0 +1,158 @@
+"""Asks the Docker of this machine through its socket, and runs Compose.
+
+The keeper asks often, and streams images. So this module uses the engine's HTTP API, and not the program `docker`.
+A question through the socket would start a Docker that a person has stopped, so that one is not asked.
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import socket
+import subprocess
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import quote, urlencode
+
+from agents.common.process import programs
+from agents.runner.containers.container_names import COMPOSE, DOCKER
+from agents.runner.containers.engine import Container
+from agents.runner.host import StepError
+from agents.services.compose.project import Json, is_one_off, read_label
+
+RUN = Path("/run")
+ANSWER_S: Final = 60
+STREAM_S: Final = 1800
+"""Docker packs or unpacks a whole image before it says anything."""
+OVERRIDE: Final = "vigil-images.json"
+"""The name of the file with which a start chooses images."""
+
+
+class NotFound(StepError):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class Invocation:
+    """How a person has called Compose."""
+
+    name: str
+    folder: str
+    files: Sequence[str] = ()
+    env_files: Sequence[str] = ()
+
+    @classmethod
+    def of(cls, container: Json) -> Invocation:
+        files, env_files = (
+            [path for path in read_label(container, f"project.{each}").split(",") if path]
+            for each in ("config_files", "environment_file")
+        )
+        files = [each for each in files if Path(each).name != OVERRIDE]
+        return cls(read_label(container, "project"), read_label(container, "project.working_dir"), files, env_files)
+
+    def run(self, *words: str, more: Sequence[str] = (), limit_s: float = ANSWER_S) -> str:
+        """Return the output of Compose. `more`: further files. Raise StepError."""
+        options = ["--project-name", self.name, "--project-directory", self.folder, "--profile", "*"]
+        options += [word for each in (*self.files, *more) for word in ("--file", each)]
+        options += [word for each in self.env_files for word in ("--env-file", each)]
+        return run_compose(*options, *words, folder=self.folder, limit_s=limit_s)
+
+    def resolve(self, *options: str) -> Json:
+        return dict(json.loads(self.run("config", "--format", "json", *options)))
+
+
+def run_compose(*words: str, folder: str = "/", limit_s: float = ANSWER_S) -> str:
+    # The set-up and each start have to resolve the files alike, so no other variable reaches them.
+    variables = {"PATH": os.environ.get("PATH", os.defpath), "HOME": "/root", "PWD": folder}
+    command = ("docker", f"--host=unix://{RUN}/docker.sock", "compose", *words)
+    try:
+        ended = programs.run(command, env=variables, cwd=folder, limit_s=limit_s)
+    except subprocess.TimeoutExpired:
+        raise StepError(f"docker compose has not ended within {limit_s:.0f} s") from None
+    if ended.returncode:
+        raise StepError(f"docker compose has failed: {programs.last_words(ended)}")
+    return ended.stdout
+
+
+@contextmanager
+def request(
+    method: str, path: str, body: bytes | Iterable[bytes] | None = None, limit_s: float | None = ANSWER_S, **query: str
+) -> Iterator[http.client.HTTPResponse]:
+    """Yield the engine's answer. Raise StepError or OSError."""
+    if not (RUN / "docker.pid").exists():
+        raise StepError("Docker does not run; see:  systemctl status docker")
+    kind = "application/json" if isinstance(body, bytes) else "application/x-tar"
+    with closing(http.client.HTTPConnection("docker")) as connection:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.settimeout(limit_s)
+        connection.sock.connect(str(RUN / "docker.sock"))
+        try:
+            target = f"{quote(path, safe='/:@')}?{urlencode(query)}"
+            connection.request(method, target, body, {"Content-Type": kind} if body else {})
+            answer = connection.getresponse()
+            if answer.status >= http.HTTPStatus.BAD_REQUEST:
+                error = NotFound if answer.status == http.HTTPStatus.NOT_FOUND else StepError
+                raise error(f"Docker refuses: {json.load(answer).get('message')}")
+            yield answer
+        except http.client.HTTPException as error:
+            raise StepError(f"Docker has broken off its answer: {error!r}") from None
+
+
+def call(method: str, path: str, values: Json | None = None, **query: str) -> Any:
+    with request(method, path, None if values is None else json.dumps(values).encode(), ANSWER_S, **query) as answer:
+        return json.loads(answer.read() or "null")
+
+
+def find(path: str) -> Json:
+    """Return the description of a container, image, volume or network; nothing if Docker does not have it."""
+    try:
+        return dict(call("GET", path))
+    except NotFound:
+        return {}
+
+
+def find_image(name: str) -> Json:
+    return find(f"/images/{name}/json")
+
+
+def tag(image: str, name: str) -> None:
+    call("POST", f"/images/{image}/tag", repo=name)
+
+
+def list_containers(project: str = "") -> list[Json]:
+    """Return the short descriptions of a project's containers, or of those of all projects."""
+    label = f"{COMPOSE}.project={project}" if project else f"{COMPOSE}.project"
+    return list(call("GET", "/containers/json", all="1", filters=json.dumps({"label": [label]})))
+
+
+def describe(containers: Iterable[Json]) -> list[Json]:
+    """Return the whole descriptions of those that still exist."""
+    return list(filter(None, (find(f"/containers/{each['Id']}/json") for each in containers)))
+
+
+def read_states(project: str) -> dict[str, str]:
+    """Return how each container of a project is, in words that follow its name."""
+    found = (Container.of(DOCKER, each) for each in describe(list_containers(project)) if not is_one_off(each))
+    return {each.name: _describe_state(each) for each in sorted(found, key=lambda each: each.name)}
+
+
+def _describe_state(container: Container) -> str:
+    if container.paused:
+        return "is paused"
+    if not container.running:
+        return f"has ended with exit code {container.exit_code}" if container.started_s > 0 else "has not started"
+    return f"runs, and is {container.health}" if container.health else "runs, and has no health check"
+
+
+def remove_ended(project: str) -> None:
+    """Remove a project's containers that do not run. Their volumes stay."""
+    for each in list_containers(project):
+        if each["State"] in ("created", "exited", "dead"):
+            try:
+                call("DELETE", f"/containers/{each['Id']}")
+            except NotFound:
+                continue

@@ -1,0 +1,190 @@
+"""Copies images between the nodes of a project, over the mutual TLS of the members.
+
+Theory of operation. A spare asks, so no node can write to another one. The node with the record tells the ids, and
+gives only those images. Docker computes the id of what it loads, so an image with the right id is whole.
+
+A copy gets a name of its own, so that it does not count as dangling. The names that people use change only at a start.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import re
+import shutil
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import asdict, dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final
+
+from agents.common.formats.step_values import known
+from agents.common.linux import durable
+from agents.keeper.links import hosts_in
+from agents.runner.host import StepError
+from agents.services.compose import docker, facts, record
+from agents.storage.mirror.transfer.connection import BROKEN, Caller, Certificates, Link
+
+FAILURES: Final = (*BROKEN, StepError)
+BLOCK_BYTES: Final = 1 << 20
+RESERVE_BYTES: Final = 256 << 20
+"""A copy leaves so much of Docker's disk free."""
+ROOM_FACTOR: Final = 2
+"""Docker keeps the archive while it unpacks the layers."""
+_ID: Final = re.compile(r"sha256:[0-9a-f]{64}")
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """What a node knows of a project without its volume. `resolved`: the daemon's file with keys and addresses."""
+
+    name: str
+    folder: str
+    node: str
+    peers: list[str]
+    port: int
+    resolved: str
+
+    @staticmethod
+    def locate(project: str) -> Path:
+        return facts.HOME / f"{project}.json"
+
+    @classmethod
+    def load(cls, project: str) -> Settings:
+        made: Settings = known(cls, json.loads(cls.locate(project).read_bytes()))
+        return made
+
+    def save(self) -> None:
+        durable.write(self.locate(self.name), json.dumps(asdict(self)))
+
+
+class Exchange:
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+
+    @cached_property
+    def certificates(self) -> Certificates:
+        return Certificates(Path(self._read_cluster()["cluster"]["key_file"]), self._settings.node)
+
+    def serve(self, link: Link) -> None:
+        """Answer one question of a spare."""
+        link.identify(self._settings.peers)
+        image = link.receive().get("image")
+        wanted = found.wanted if (found := record.read(self._settings.name)) else None
+        try:
+            if image is None:
+                link.send(wanted=wanted)
+            # After a planned move the record is on the node that asks, and this one has kept the image.
+            elif image in (wanted or ()) or image in list_kept(self._settings.name).values():
+                _give(link, image)
+            else:
+                link.send(refused="the project does not use that image")
+        except StepError as error:
+            link.send(refused=str(error))
+
+    def ask_wanted(self) -> dict[str, str] | None:
+        """Return the images of the node that has the data; None if no other node has them. Raise FAILURES."""
+        with self._call() as link:
+            link.send()
+            wanted = link.receive()["wanted"]
+        return wanted and {image: str(name) for image, name in wanted.items() if _ID.fullmatch(image)}
+
+    def fetch(self, wanted: Mapping[str, str]) -> dict[str, str]:
+        """Copy the images that this node lacks, one at a time. Return why each of those is still missing."""
+        failed = {}
+        facts.RUN.mkdir(0o700, exist_ok=True)
+        with (facts.RUN / f"{self._settings.name}.lock").open("a") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            for image in list_missing(wanted):
+                try:
+                    with self._call() as link:
+                        _take(link, image)
+                    docker.tag(image, _name_kept(self._settings.name, image))
+                except FAILURES as error:
+                    failed[image] = str(error)
+        return failed
+
+    @contextmanager
+    def _call(self) -> Iterator[Link]:
+        hosts = hosts_in(self._read_cluster())
+        error = OSError(f"the cluster has no node {' or '.join(self._settings.peers)}")
+        for node, host in ((each, host) for each in self._settings.peers for host in hosts.get(each, {}).values()):
+            with ExitStack() as stack:
+                try:
+                    link = stack.enter_context(Caller(self.certificates).call(node, host, self._settings.port))
+                except OSError as failure:
+                    error = failure
+                    continue
+                yield link
+                return
+        raise error
+
+    def _read_cluster(self) -> Any:
+        return json.loads(Path(self._settings.resolved).read_bytes())
+
+
+def list_missing(wanted: Mapping[str, str]) -> list[str]:
+    return [each for each in wanted if not docker.find_image(each)]
+
+
+def describe(image: str, name: str) -> str:
+    return f"{name} ({image.partition(':')[2][:12]})"
+
+
+def list_kept(project: str) -> dict[str, str]:
+    """Return the id of each image that has one of the project's own names, by that name."""
+    prefix = _name_kept(project, "")
+    listed = docker.call("GET", "/images/json", filters=json.dumps({"reference": [prefix.removesuffix(":")]}))
+    return {name: each["Id"] for each in listed for name in each.get("RepoTags") or () if name.startswith(prefix)}
+
+
+def keep_only(project: str, wanted: Mapping[str, str]) -> None:
+    """Give these images the project's own names, and take such names from all others.
+
+    Docker deletes an image with its last name, unless a container has it.
+    """
+    kept = list_kept(project)
+    for image in wanted.keys() - kept.values():
+        with suppress(docker.NotFound):
+            docker.tag(image, _name_kept(project, image))
+    for name in (name for name, image in kept.items() if image not in wanted):
+        with suppress(StepError):
+            docker.call("DELETE", f"/images/{name}")
+
+
+def _name_kept(project: str, image: str) -> str:
+    # Docker permits fewer runs of _ and - in an image's name than Compose does in a project's.
+    plain = project if re.fullmatch("[a-z0-9]+([_-][a-z0-9]+)*", project) else f"hex.{project.encode().hex()}"
+    return f"localhost/vigil/{plain}:{image.partition(':')[2]}"
+
+
+def _give(link: Link, image: str) -> None:
+    size = docker.find_image(image).get("Size", 0)
+    with docker.request("GET", f"/images/{image}/get", None, docker.STREAM_S) as archive:
+        link.send(size=size)
+        while block := archive.read(BLOCK_BYTES):
+            link.send_bytes(block)
+    link.send_bytes(b"")
+
+
+def _take(link: Link, image: str) -> None:
+    root = docker.call("GET", "/info")["DockerRootDir"]
+    room = (shutil.disk_usage(root).free - RESERVE_BYTES) // ROOM_FACTOR
+    link.send(image=image)
+    lack = StepError(f"{root} has too little room for it")
+    if link.receive()["size"] > room:
+        raise lack
+
+    def receive() -> Iterator[bytes]:
+        left = room
+        while block := link.receive_bytes():
+            if (left := left - len(block)) < 0:
+                raise lack
+            yield block
+
+    with docker.request("POST", "/images/load", receive(), docker.STREAM_S, quiet="1") as answer:
+        said = [json.loads(line) for line in answer if line.strip()]
+    if not docker.find_image(image):
+        why = next((each["error"] for each in said if "error" in each), "it has got another id")
+        raise StepError(f"Docker has not loaded it: {why}")

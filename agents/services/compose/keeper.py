@@ -1,0 +1,120 @@
+"""Runs on both nodes of a project, all the time: `python -m agents.services.compose.keeper PROJECT`.
+
+Theory of operation. Where the data are, it notes the image of each new container, and gives images to the spare. On the
+spare it fetches them, and removes the project's ended containers, so that nobody starts one there. What the node lacks,
+and how its containers are, stands in a file for `checks`.
+
+`docker compose up` gives containers their restart policies again, until the next monitor. So the keeper leaves a
+standing guard, which switches them off at the next boot.
+"""
+
+from __future__ import annotations
+
+import json
+import socket
+import sys
+import threading
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+from agents.common.linux import durable
+from agents.runner.containers import boot_guard
+from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
+from agents.services.compose import checks, docker, facts, images, record
+from agents.services.compose.images import FAILURES, Exchange, Settings
+from agents.storage.mirror.transfer.connection import Server
+
+ROUND_S: Final = 5
+RETRY_S: Final = 60
+"""A copy that has failed is tried again after this time."""
+LISTEN_AGAIN_S: Final = 0.5
+
+
+class Keeper:
+    def __init__(self, settings: Settings, exchange: Exchange) -> None:
+        self._settings, self._exchange = settings, exchange
+        self._wanted: Mapping[str, str] = {}
+        self._failed: dict[str, str] = {}
+        self._retry_s = 0.0
+
+    def do_round(self, now_s: float) -> None:
+        name = self._settings.name
+        try:
+            if found := record.note_containers(name, self._settings.node):
+                self._wanted = found.wanted
+                images.keep_only(name, self._wanted)
+                self._tell({}, docker.read_states(name))
+            else:
+                self._be_spare(now_s)
+        except FAILURES as error:
+            self._tell({"unknown": f"it cannot keep the images of {name} up to date: {error}"})
+
+    def _be_spare(self, now_s: float) -> None:
+        name = self._settings.name
+        if wanted := self._exchange.ask_wanted():
+            self._wanted = wanted
+            if record.read(name) is None:
+                docker.remove_ended(name)
+        missing = images.list_missing(self._wanted)
+        if missing and (now_s >= self._retry_s or not self._failed.keys() >= set(missing)):
+            self._tell_missing(missing)
+            self._failed, self._retry_s = self._exchange.fetch(self._wanted), now_s + RETRY_S
+            missing = list(self._failed)
+        if wanted and not missing:
+            images.keep_only(name, wanted)
+        self._tell_missing(missing)
+
+    def _tell_missing(self, missing: list[str]) -> None:
+        def explain(image: str) -> str:
+            why = f"whose copy has failed: {self._failed[image]}" if image in self._failed else "which is being copied"
+            return f"it lacks the image {images.describe(image, self._wanted[image])}, {why}"
+
+        self._tell({self._wanted[each]: explain(each) for each in missing})
+
+    def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None) -> None:
+        file = checks.locate_report(self._settings.name)
+        text = json.dumps({"lacks": lacks, "containers": containers or {}})
+        if not file.exists() or file.read_text("utf-8") != text:
+            durable.write(file, text)
+            sys.stderr.writelines(f"{each}\n" for each in lacks.values())
+
+
+def _note_creations(settings: Settings) -> None:
+    """Note each container as soon as it is created. A round reports the errors."""
+    wanted = {"type": ["container"], "event": ["create"], "label": [f"{COMPOSE}.project={settings.name}"]}
+    while True:
+        with suppress(*FAILURES), docker.request("GET", "/events", None, None, filters=json.dumps(wanted)) as events:
+            record.note_containers(settings.name, settings.node)
+            for _ in events:
+                record.note_containers(settings.name, settings.node)
+        time.sleep(LISTEN_AGAIN_S)
+
+
+def listen(port: int) -> socket.socket:
+    if socket.has_dualstack_ipv6():
+        return socket.create_server(("", port), family=socket.AF_INET6, dualstack_ipv6=True)
+    return socket.create_server(("", port))
+
+
+def main(project: str) -> None:
+    settings, root = Settings.load(project), ""
+    facts.RUN.mkdir(0o700, exist_ok=True)
+    threading.Thread(target=_note_creations, args=(settings,), daemon=True).start()
+    with suppress(*FAILURES):
+        root = docker.call("GET", "/info")["DockerRootDir"]
+    boot_guard.guard(facts.name_keeper(project), [Named(DOCKER, project=project)], root)
+    exchange = Exchange(settings)
+    keeper, server = Keeper(settings, exchange), None
+    while True:
+        with suppress(*FAILURES):  # The daemon may not have written its settings yet. The spare reports a silent port.
+            if server is None:
+                exchange.certificates.context(server=True)  # That takes longer than a caller waits.
+                server = Server(listen(settings.port), exchange.certificates, exchange.serve)
+        keeper.do_round(time.monotonic())
+        time.sleep(ROUND_S)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

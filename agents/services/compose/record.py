@@ -1,0 +1,120 @@
+"""The record of the images that have last run on a project's data. It lies on the volume, beside these data.
+
+Theory of operation. Compose creates a container before it starts it. The keeper notes the image at that event, and the
+volume has the note on both nodes when the write returns. So a spare that takes over knows which image the data need,
+even if it has not got that image yet.
+
+Only a new container changes the record. A node may still have containers from its last turn, with older images. The
+record lists those as seen. If another node has had the project last, a container also has to be younger than this
+node's boot and than its last look without the data. That leaves out a second copy, and what a power cut has left.
+
+Only the node with the data has the file. A change holds its folder open, so it cannot land beside an unmounted volume.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Final
+
+from agents.common.formats.step_values import known
+from agents.common.linux import durable
+from agents.runner.containers.engine import Container
+from agents.services.compose import docker, facts
+from agents.services.compose.docker import Invocation
+from agents.services.compose.project import Json, is_one_off, read_label
+
+FILE: Final = "record.json"
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """`node`: where the project has last run."""
+
+    invocation: Invocation
+    node: str
+    images: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The name and the id of each service's image."""
+    seen: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The ids of each node's containers."""
+    owners: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    """User, group and mode of each volume's folder that Docker is about to change (`starting`)."""
+
+    @property
+    def wanted(self) -> dict[str, str]:
+        """A name for each id of an image."""
+        return {image: name for name, image in self.images.values()}
+
+    def with_containers(self, node: str, containers: Sequence[Json], absent_s: float) -> Record:
+        """Return the record after a look at a node's containers. `absent_s`: when the data were last elsewhere."""
+        images, invocation, last = dict(self.images), self.invocation, self.node
+        for each in sorted(containers, key=_created_s):
+            if each["Id"] in self.seen.get(node, ()) or (node != self.node and _created_s(each) < absent_s):
+                continue
+            service, name = read_label(each, "service"), each["Config"]["Image"]
+            if name == each["Image"] and service in images:  # A start has named it by its id.
+                name = images[service][0]
+            if service in images or not is_one_off(each):  # `compose run` can migrate the data, too.
+                images[service] = [name, each["Image"]]
+            if not is_one_off(each) and (called := Invocation.of(each)).folder == invocation.folder:
+                invocation, last = called, node
+        seen = {**self.seen, node: sorted(each["Id"] for each in containers)}
+        return replace(self, invocation=invocation, node=last, images=images, seen=seen)
+
+
+def _created_s(container: Json) -> float:
+    return Container.of("docker", container).created_s
+
+
+def read(project: str) -> Record | None:
+    return _read(facts.HOME / project / FILE)
+
+
+def _read(file: Path) -> Record | None:
+    with suppress(FileNotFoundError):
+        values = json.loads(file.read_bytes())
+        made: Record = known(Record, {**values, "invocation": known(Invocation, values["invocation"])})
+        return made
+    return None
+
+
+def change(project: str, edit: Callable[[Record], Record], first: Record | None = None) -> Record | None:
+    """Change the record, and return it; None if this node has none. `first`: what stands for a missing one."""
+    try:
+        folder = os.open(facts.HOME / project, os.O_RDONLY | os.O_DIRECTORY)
+    except FileNotFoundError:
+        return None
+    try:
+        fcntl.flock(folder, fcntl.LOCK_EX)
+        file = Path(f"/proc/self/fd/{folder}/{FILE}")
+        if (base := (before := _read(file)) or first) is None:
+            return None
+        if (after := edit(base)) != before:
+            durable.write_atomically(file, json.dumps(asdict(after)).encode(), recycle=True)
+        return after
+    finally:
+        os.close(folder)
+
+
+def note_containers(project: str, node: str) -> Record | None:
+    """Note the images of new containers."""
+    absence, now_s = facts.RUN / f"{project}.absent", time.time()
+
+    def edit(record: Record) -> Record:
+        listed = docker.list_containers(project)
+        if sorted(each["Id"] for each in listed) == record.seen.get(node):
+            return record
+        absent_s = absence.stat().st_mtime if absence.exists() else now_s - time.clock_gettime(time.CLOCK_BOOTTIME)
+        return record.with_containers(node, docker.describe(listed), absent_s)
+
+    if (found := change(project, edit)) is None:
+        facts.RUN.mkdir(0o700, exist_ok=True)
+        absence.touch()
+        os.utime(absence, (now_s, now_s))
+    return found

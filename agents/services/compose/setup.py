@@ -1,0 +1,281 @@
+"""Inspects a node for `crm protect --compose`, and installs and removes a project's two units."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from agents.common.linux import durable, mount_table
+from agents.runner.containers import boot_guard
+from agents.runner.containers.container_names import COMPOSE, DOCKER
+from agents.runner.containers.engine import Container
+from agents.runner.host import StepError, run
+from agents.services.compose import checks, docker, facts, images, keeper, project, record, starting
+from agents.services.compose.docker import Invocation
+from agents.services.compose.facts import Host, Order
+from agents.services.compose.images import FAILURES, Exchange, Settings
+from agents.services.compose.project import Json, Kind
+from agents.services.compose.record import Record
+from agents.storage.mirror.scope import is_within
+
+UNITS: Final = Path("/etc/systemd/system")
+FIRST_ANSWER_S: Final = 90
+"""Time for a keeper that has just been started to open its port."""
+GRACE_S: Final = 10
+"""Docker's time between the request to end and the kill, unless the service has its own."""
+_OF_NETWORK: Final = ("nfs", "nfs4", "cifs", "smb3", "ceph", "gfs2", "ocfs2", "autofs", "fuse.glusterfs", "fuse.sshfs")
+_HEAD: Final = "# Written by crm protect --compose. Put your changes into a drop-in.\n"
+_UNIT: Final = """\
+[Unit]
+Description=Compose project {name}
+Requires=docker.service
+After=docker.service
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart="{python}" -P -m agents.services.compose.starting {name}
+ExecStop={docker} compose --project-name {name} stop
+TimeoutStartSec={start_s}
+TimeoutStopSec={stop_s}
+
+[Install]
+WantedBy=multi-user.target
+"""
+_KEEPER: Final = """\
+[Unit]
+Description=Images of the Compose project {name}
+Wants=docker.service
+After=docker.service
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart="{python}" -P -m agents.services.compose.keeper {name}
+Restart=always
+RestartSec=1
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def inspect(order: Order) -> Host:
+    try:
+        return _inspect(order)
+    except (StepError, OSError) as error:
+        return Host(str(error))
+
+
+def _inspect(order: Order) -> Host:
+    if shutil.which("docker") is None:
+        return Host("it lacks Docker; expected docker with its plugin compose")
+    info = docker.call("GET", "/info")
+    if any("userns" in each for each in info.get("SecurityOptions") or ()):
+        return Host("its Docker has userns-remap, with which this command is not tested")
+    engine = {"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]}
+    name = order.name or _find_name(order.folder)
+    host = Host("", engine, name, free_ports=list(filter(_is_free, facts.PORTS)), lacks=list(_list_lacks(order)))
+    if not name:
+        docker.run_compose("version")
+        return host
+    containers, found = docker.describe(docker.list_containers(name)), record.read(name)
+    host = _add_containers(host, containers, found)
+    if not (order.folder and (host.running or found)):
+        docker.run_compose("version")
+        return host
+    return _add_survey(host, order, containers, found)
+
+
+def _add_containers(host: Host, containers: Sequence[Json], found: Record | None) -> Host:
+    name = host.name
+    own = [Container.of(DOCKER, each) for each in containers if not project.is_one_off(each)]
+    return replace(
+        host,
+        running=any(each.running for each in own),
+        has_record=found is not None,
+        port=Settings.load(name).port if Settings.locate(name).exists() else 0,
+        containers=docker.read_states(name),
+        restarting=[each.name for each in own if each.starts_at_boot],
+        listens=sorted({place for each in own for place in each.ports}),
+        stop_s=facts.LEAST_STOP_S + sum(each["Config"].get("StopTimeout") or GRACE_S for each in containers),
+    )
+
+
+def _add_survey(host: Host, order: Order, containers: Sequence[Json], found: Record | None) -> Host:
+    called = found.invocation if found else _find_invocation(containers)
+    config = called.resolve()
+    services = project.choose_services(config, containers) if host.running or not found else list(found.images)
+    services = [each for each in services if each in config["services"]]
+    drivers = {each["Name"]: each["Driver"] for each in docker.call("GET", "/networks")}
+    site = project.Site(called.folder, host.engine["folder"], order.ip, _look_at, drivers)
+    files = [*called.files, *called.env_files, *_list_env_files(called, services)]
+    survey = project.survey(config, services, containers, files, site)
+    if os.path.realpath(called.folder) != os.path.realpath(order.folder):
+        survey = replace(survey, problems=[f"its project {host.name} is in {called.folder}, and not in {order.folder}"])
+    return replace(host, survey=survey, files=called.files)
+
+
+def _find_name(folder: str) -> str:
+    """Return the project that Compose has started from a folder, or that the cluster has for it."""
+    real = os.path.realpath(folder)
+    names = {
+        each["Labels"][f"{COMPOSE}.project"]
+        for each in docker.list_containers()
+        if os.path.realpath(each["Labels"].get(f"{COMPOSE}.project.working_dir", "/")) == real
+        and each["State"] == "running"
+    }
+    names |= {
+        each.stem for each in facts.HOME.glob("*.json") if os.path.realpath(Settings.load(each.stem).folder) == real
+    }
+    if len(names) > 1:
+        raise StepError(f"{folder} has the projects {' and '.join(sorted(names))}; expected one in each folder")
+    return Order(names.pop()).name if names else ""
+
+
+def _find_invocation(containers: Sequence[Json]) -> Invocation:
+    own = (each for each in containers if each["State"]["Running"] and not project.is_one_off(each))
+    if (newest := max(own, key=lambda each: Container.of(DOCKER, each).created_s, default=None)) is None:
+        raise StepError("the project does not run any more")
+    return Invocation.of(newest)
+
+
+def _list_env_files(called: Invocation, services: Sequence[str]) -> list[str]:
+    with suppress(StepError):  # An older Compose does not tell them.
+        config = called.resolve("--no-env-resolution")
+        named = (each for name in services for each in config["services"][name].get("env_file") or ())
+        return list(filter(os.path.exists, (each if isinstance(each, str) else each["path"] for each in named)))
+    return []
+
+
+def _look_at(path: str) -> tuple[str, Kind]:
+    real = os.path.realpath(path)
+    above = [each for each in mount_table.read_all() if is_within(real, each.point)]
+    if above and max(reversed(above), key=lambda each: len(each.point)).kind in _OF_NETWORK:
+        return real, Kind.SHARED
+    return real, Kind.FOLDER if Path(real).is_dir() else Kind.FILE
+
+
+def _is_free(port: int) -> bool:
+    with suppress(OSError), keeper.listen(port):
+        return True
+    return False
+
+
+def _list_lacks(order: Order) -> Iterator[str]:
+    yield from (each for each in order.paths if not os.path.lexists(each))
+    yield from (f"the volume {each}" for each in order.volumes if not docker.find(f"/volumes/{each}"))
+    yield from (f"the network {each}" for each in order.networks if not docker.find(f"/networks/{each}"))
+
+
+def install(order: Order, resolved: str) -> None:
+    """Write the units, and start the keeper. The node `home` gets the record. The containers stay as they are."""
+    name, node = order.name, json.loads(Path(resolved).read_bytes())["node"]["name"]
+    if (file := UNITS / facts.name_unit(name)).exists() and not Settings.locate(name).exists():
+        raise StepError(f"{file} exists; expected no unit with that name")
+    Settings(name, order.folder, node, [each for each in order.nodes if each != node], order.port, resolved).save()
+    if node == order.home:
+        _write_record(name, node)
+    elif not os.path.ismount(facts.HOME / name):  # A set-up that was given up may have begun here.
+        (facts.HOME / name / record.FILE).unlink(missing_ok=True)
+    values = {"name": name, "python": sys.executable, "docker": shutil.which("docker")}
+    durable.write(file, _HEAD + _UNIT.format(**values, start_s=facts.START_S, stop_s=order.stop_s))
+    durable.write(UNITS / facts.name_keeper(name), _HEAD + _KEEPER.format(**values))
+    run("systemctl", "enable", facts.name_keeper(name))
+    run("systemctl", "restart", facts.name_keeper(name))
+    run("sync", "--file-system", UNITS)
+
+
+def _write_record(name: str, node: str) -> None:
+    containers = docker.describe(docker.list_containers(name))
+    if not any(each["State"]["Running"] for each in containers) and record.read(name):
+        return
+    first = Record(_find_invocation(containers), node)
+    services = project.choose_services(first.invocation.resolve(), containers)
+
+    def edit(old: Record) -> Record:
+        new = old.with_containers(node, containers, 0)
+        return replace(new, images={each: image for each, image in new.images.items() if each in services})
+
+    (facts.HOME / name).mkdir(0o700, exist_ok=True)
+    durable.flush(facts.HOME)
+    record.change(name, edit, first)
+
+
+def fetch(order: Order) -> None:
+    """Return when this node has all images of the other one."""
+    exchange, end_s = Exchange(Settings.load(order.name)), time.monotonic() + FIRST_ANSWER_S
+    while True:
+        try:
+            wanted = exchange.ask_wanted()
+            break
+        except OSError as error:
+            if time.monotonic() >= end_s:
+                raise StepError(f"{error}; open that port in both firewalls") from None
+            time.sleep(starting.LOOK_S)
+    if not wanted:
+        raise StepError(f"{order.home} no longer has the data of {order.name}")
+    for image, why in exchange.fetch(wanted).items():
+        raise StepError(f"the copy of the image {images.describe(image, wanted[image])} has failed: {why}")
+
+
+def adopt(order: Order) -> None:
+    """Make the unit active, without a change of the running containers."""
+    durable.write(mark := starting.locate_adoption(order.name), "")
+    try:
+        run("systemctl", "start", facts.name_unit(order.name))
+    finally:
+        mark.unlink(missing_ok=True)
+
+
+def remove(order: Order) -> None:
+    """Leave a plain project on the node with the record, and nothing that could start on another one."""
+    name, folder = order.name, facts.HOME / order.name
+    if not Settings.locate(name).exists():  # It goes last.
+        return
+    if os.path.ismount(folder):
+        raise StepError(f"{name} is still on its volume")
+    _remove_unit(facts.name_keeper(name))
+    boot_guard.release(facts.name_keeper(name))
+    if found := record.read(name):
+        _restore_policies(found)
+    elif order.home:
+        docker.remove_ended(name)
+    _remove_unit(facts.name_unit(name))
+    boot_guard.release(facts.name_unit(name))
+    with suppress(*FAILURES):
+        images.keep_only(name, {})
+    run("rm", "-rf", "--one-file-system", "--", folder, *facts.HOME.glob(f"{name}.before-vigil.*"))
+    checks.locate_report(name).unlink(missing_ok=True)
+    run("sync", "--file-system", UNITS)
+    durable.delete(Settings.locate(name))
+
+
+def _remove_unit(unit: str) -> None:
+    """Remove a unit. systemd forgets its `ExecStop=` before it stops it."""
+    for file in (UNITS / "multi-user.target.wants" / unit, UNITS / unit):
+        durable.delete(file)
+    run("systemctl", "daemon-reload")
+    for verb in ("stop", "reset-failed"):
+        with suppress(StepError):  # systemd no longer knows an inactive one.
+            run("systemctl", verb, unit)
+
+
+def _restore_policies(found: Record) -> None:
+    services = found.invocation.resolve()["services"]
+    for each in docker.describe(docker.list_containers(found.invocation.name)):
+        service = services.get(project.read_label(each, "service"), {})
+        kind, _, count = service.get("restart", "no").partition(":")
+        if deployed := (service.get("deploy") or {}).get("restart_policy"):
+            condition = deployed.get("condition", "any")
+            kind, count = {"any": "always", "none": "no"}.get(condition, condition), deployed.get("max_attempts")
+        if kind != "no" and not project.is_one_off(each):
+            policy = {"Name": kind, "MaximumRetryCount": int(count or 0) if kind == "on-failure" else 0}
+            docker.call("POST", f"/containers/{each['Id']}/update", {"RestartPolicy": policy})

@@ -1,0 +1,7 @@
+"""`crm protect --compose`: gives a running project of Docker Compose to the cluster, and back. Read `adopt` first.
+
+request  what the user asks for
+nodes    lets the nodes run the steps of `agents.services.compose`
+adopt    plans `crm protect`
+release  plans `crm unprotect`, for any service
+"""

@@ -1,0 +1,26 @@
+"""Lets the nodes run the steps of `agents.services.compose`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from agents.services.compose.facts import Host, Order, find_project
+from crm.workflows.protect.nodes import call
+
+if TYPE_CHECKING:
+    from crm.admin.verbs.target import Target
+
+
+def inspect(target: Target, node: str, order: Order) -> Host:
+    return Host.of(call(target, "compose.inspect", node, step="inspect", order=order.text()))
+
+
+def describe_containers(target: Target, node: str, units: Iterable[str]) -> tuple[str, ...]:
+    """Return a sentence about each container of those units that run a project."""
+    found = (inspect(target, node, Order(project)).containers for project in map(find_project, units) if project)
+    return tuple(f"{name} {state}." for each in found for name, state in each.items())
+
+
+def change(target: Target, node: str, step: str, order: Order) -> None:
+    call(target, "compose.prepare", node, step=step, order=order.text())

@@ -1,0 +1,70 @@
+"""Plans `crm unprotect`. A project of Compose also loses its units, and gets its restart policies back.
+
+Theory of operation. `crm.workflows.protect.data.release` brings the data into plain folders, and takes the unit out of
+the cluster's care. The nodes remove their parts before the resources are deleted, so a repeated command finds the rest.
+The spare comes first. The active node restores the policies before it removes the unit, so one of the two always starts
+the project at a boot.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from agents.common.foreign_text import command_line
+from agents.services.compose import facts
+from agents.services.compose.facts import Order
+from crm.admin.verbs.resources import state_in
+from crm.forecast.review.self_starting import units_of
+from crm.workflows.driver.plan import Action, Report, Run, Work
+from crm.workflows.protect.compose import nodes
+from crm.workflows.protect.data import release
+
+if TYPE_CHECKING:
+    from crm.admin.editing.configuration import Configuration
+    from crm.admin.verbs.target import Target
+
+
+def plan(target: Target, configuration: Configuration, name: str) -> Work:
+    """Plan `crm unprotect` for any service. Raise WizardError."""
+    before = set(units_of(configuration.base))
+    work = release.plan(target, configuration, name)
+    for project in filter(None, map(facts.find_project, sorted(before - set(units_of(configuration.root))))):
+        work = _add_project(work, target, configuration, project)
+    return work
+
+
+def _add_project(work: Work, target: Target, configuration: Configuration, project: str) -> Work:
+    members, unit = (
+        [each for each in state_in(configuration.base).nodes if not each.is_remote],
+        facts.name_unit(project),
+    )
+    hosts = {each.name: nodes.inspect(target, each.name, Order(project)) for each in members if each.online}
+    home = next((node for node, each in hosts.items() if each.has_record or each.running), "")
+    if not any(each.port for each in hosts.values()) and not home:
+        return work
+
+    def removing(node: str) -> Action:
+        order = Order(project, home="" if node == home else home)
+        text = f"Remove the units of {project} from {node}."
+        return Action(text, lambda run: nodes.change(run.target, node, "remove", order), "")
+
+    def prove(run: Run) -> Report:
+        found = work.proof(run) if work.proof else Report(())
+        runs = bool(home) and nodes.inspect(run.target, home, Order(project)).running
+        state = (
+            f"runs on {home}, with its restart policies" if runs else "is stopped. To start it:  docker compose up -d"
+        )
+        disable = command_line(("systemctl", "disable", "--now", facts.name_keeper(project)))
+        left = (
+            f"{each.name} is offline. If it has the project, there:  {disable}" for each in members if not each.online
+        )
+        done = (
+            f"The project {project} {state}{'.' * runs}",
+            *(each for each in found.done if not each.startswith(unit)),
+        )
+        return replace(found, done=done, remaining=(*found.remaining, *left))
+
+    step = f"{unit} is then removed, and the containers get their restart policies back."
+    actions = map(removing, sorted(hosts, key=lambda node: node == home))
+    return replace(work, steps=(*work.steps, step), actions=(*work.actions, *actions), proof=prove)

@@ -1,0 +1,43 @@
+"""What a user asks of `crm protect --compose`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+from typing import Final
+
+from agents.common.foreign_text import command_line
+from crm.workflows.protect.data.request import DataRequest
+from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.wizards.recipes import WizardError
+
+UNKNOWN_UNIT: Final = "compose"
+"""Stands for the project's unit until a node has told the project's name."""
+
+
+@dataclass(frozen=True, slots=True)
+class ComposeRequest:
+    """`service` has address, checks, name, nodes and needs. `data` has the project's folder first, and the room."""
+
+    service: ProtectRequest
+    data: DataRequest
+
+    def __post_init__(self) -> None:
+        if not self.data.folders:
+            raise WizardError("nothing was changed", ["expected the folder of the project, such as /srv/shop"])
+
+    @property
+    def folder(self) -> str:
+        return self.data.folders[0]
+
+    @property
+    def line(self) -> str:
+        head = command_line(("crm", "protect", "--compose", self.folder))
+        rest = replace(self.service, units=()).line.removeprefix("crm protect")
+        return f"{head}{rest} {command_line(replace(self.data, folders=self.data.folders[1:]).words)}".rstrip()
+
+    def with_folders(self, found: list[str], home: str) -> DataRequest:
+        """Return the wish for the volume. A further folder of the user may contain some that were found."""
+        named = list(dict.fromkeys((*found, *self.data.folders[1:])))
+        outer = [each for each in named if set(named).isdisjoint(map(str, PurePosixPath(each).parents))]
+        return DataRequest.of(outer, self.data.size, self.data.devices, home)

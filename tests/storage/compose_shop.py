@@ -1,0 +1,173 @@
+"""A project of Compose on two machines with Debian 14's Docker: a web application, PostgreSQL and a worker."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import subprocess
+import tempfile
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import rig_image
+from application_machines import unpack
+from applications.table import Application
+from rig import Rig, until
+from volume_service import PATIENT
+
+ADDRESS = "10.77.0.100"
+CONTAINERS = ["shop-db-1", "shop-web-1", "shop-worker-1"]
+DATABASE = "/var/lib/docker/volumes/shop_rows/_data"
+_PROGRAMS = "usr/bin/docker usr/bin/containerd usr/bin/containerd-shim-runc-v2 usr/sbin/dockerd usr/sbin/docker-proxy"
+"""Debian 14's runc needs a newer C library, so that of Debian 12 stays."""
+_POSTGRESQL = Path("/usr/lib/postgresql/15")
+_NODE = f"""set -e
+{PATIENT}
+rm -f /usr/sbin/policy-rc.d
+# User-mode Linux has no packet filter for IPv4. Docker's proxy then serves the published ports.
+echo '{{"iptables": false, "ip6tables": false}}' > /etc/docker/daemon.json
+# The database's id belongs to an account that has another id on the other node.
+echo "other:x:70${{HOSTNAME#n}}:70${{HOSTNAME#n}}::/:/bin/false" >> /etc/passwd
+systemctl -q enable --now docker
+sync
+"""
+_SCRIPTS = {
+    "bin/database": """[ -e /rows/PG_VERSION ] || initdb -D /rows -A trust -U shop --no-sync --no-locale >/dev/null
+echo 'host all all all trust' > /rows/pg_hba.conf
+rm -f /rows/postmaster.pid
+exec postgres -D /rows -h '*' -k '' -c shared_buffers=8MB -c max_wal_size=48MB -c min_wal_size=32MB -c jit=off""",
+    "www/cgi-bin/write": """psql -qc "create table if not exists rows (key text); insert into rows values ('$QUERY_STRING')" || exit
+echo "$QUERY_STRING" >> /uploads/keys && sync /uploads/keys /uploads || exit
+printf 'Content-Type: text/plain\\r\\n\\r\\nstored by version %s\\n' "$(cat /version)\"""",
+}
+_PROJECT = """set -e
+mkdir -p /srv/shop/uploads && cd /srv/shop
+echo PORT=8080 > .env
+cat > compose.yaml <<'END'
+services:
+  db:
+    image: localhost/database
+    restart: unless-stopped
+    user: "701"
+    command: database
+    stop_signal: SIGINT
+    volumes: ["rows:/rows"]
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 10s, timeout: 60s, start_period: 300s}
+  web:
+    image: localhost/shop
+    restart: always
+    init: true
+    command: httpd -f -h /www
+    environment: {PGHOST: db, PGUSER: shop, PGDATABASE: postgres}
+    depends_on: {db: {condition: service_healthy}}
+    ports: ["${PORT}:80"]
+    volumes: ["./uploads:/uploads"]
+  worker:
+    image: localhost/shop
+    profiles: [jobs]
+    init: true
+    command: sleep 9d
+  debugger:
+    image: localhost/absent
+    profiles: [debug]
+volumes:
+  rows:
+END
+printf 'services:\\n  worker:\\n    restart: on-failure:3\\n' > compose.override.yaml
+docker compose --profile jobs up -d --pull never
+sync
+"""
+
+
+def with_docker(rig: Rig) -> None:
+    unpack(rig, [Application("docker", "docker.io containerd busybox-static", "", {})])
+
+
+def with_shop(rig: Rig) -> None:
+    """Start the project on n1. n2 has only Docker."""
+    newer = rig_image.unpacked("newer-docker")
+    for each in (*_PROGRAMS.split(), "usr/libexec/docker/cli-plugins/docker-compose"):
+        rig.install(newer / each, f"/{each}")
+    rig.each(_NODE)
+    with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as archive:
+        subprocess.run(["tar", "-C", _write_image(Path(folder)), "-c", "."], stdout=archive, check=True)
+        archive.seek(0)
+        command = f"docker import -c 'ENV PATH=/bin:{_POSTGRESQL}/bin' - localhost/database"
+        subprocess.run(rig.ssh("n1", command), stdin=archive, check=True)
+    build(rig, "n1", 1)
+    rig.run("n1", _PROJECT)
+
+
+def build(rig: Rig, node: str, version: int) -> str:
+    """Make a version of the application's image on one node, and return its id."""
+    made = f"docker run --name build --network none localhost/database sh -c 'echo {version} > /version'"
+    return rig.run(node, f"{made} && docker commit build localhost/shop && docker rm build >/dev/null && sync").strip()
+
+
+def _write_image(root: Path) -> Path:
+    """Fill a folder with BusyBox and PostgreSQL from this machine's packages."""
+    programs = [_POSTGRESQL / "bin" / each for each in ("initdb", "postgres", "psql", "pg_isready")]
+    programs += [_POSTGRESQL / "lib" / each for each in ("plpgsql.so", "dict_snowball.so")]
+    libraries = set(re.findall(r"(/\S+) \(0x", rig_image.call("ldd", *programs)))
+    rig_image.call("cp", "-rL", "--parents", *programs, *libraries, "/usr/share/postgresql/15", root)
+    for each in ("bin", "etc", "www/cgi-bin", "rows", "usr/share/zoneinfo"):
+        (root / each).mkdir(parents=True, exist_ok=True)
+    rig_image.call("cp", "/bin/busybox", root / "bin")
+    for each in ("sh", "httpd", "sleep", "sync", "cat", "rm"):
+        (root / "bin" / each).symlink_to("busybox")
+    for name, text in _SCRIPTS.items():
+        (root / name).write_text(f"#!/bin/sh\n{text}\n")
+        (root / name).chmod(0o755)
+    (root / "www/index.html").write_text("shop\n")
+    (root / "etc/passwd").write_text("root:x:0:0::/:/bin/sh\nshop:x:701:701::/:/bin/sh\n")
+    rig_image.call("chown", "701:701", root / "rows")
+    root.chmod(0o755)
+    return root
+
+
+def list_running(rig: Rig, node: str) -> list[str]:
+    return sorted(rig.run(node, "docker ps --format '{{.Names}}'").split())
+
+
+class Customer:
+    """Writes through the cluster's address, and remembers the version that has acknowledged each key."""
+
+    def __init__(self, rig: Rig, address: str) -> None:
+        self.rig, self.address = rig, address
+        self.stored: list[tuple[str, int]] = []
+
+    def write(self, key: str) -> None:
+        with contextlib.suppress(OSError), self.rig.connect(self.address, 8080, 10) as link, link.makefile() as answer:
+            link.sendall(f"GET /cgi-bin/write?{key} HTTP/1.0\r\n\r\n".encode())
+            if found := re.search(r"stored by version (\d+)\n", answer.read()):
+                self.stored.append((key, int(found[1])))
+
+    def find_server(self) -> str:
+        """Wait for more acknowledgements, and return the only node with containers. It must have all writes."""
+        before = len(self.stored)
+        until(lambda: self.stored[before + 2 :], "the shop takes writes", 600)
+        (home,) = (node for node in self.rig.running() if list_running(self.rig, node))
+        keys, versions = zip(*self.stored, strict=True)
+        for line in ("psql -Atc 'select key from rows'", "cat /uploads/keys"):
+            assert set(keys) <= set(self.rig.run(home, f"docker exec shop-web-1 {line}").split())
+        assert list(versions) == sorted(versions)
+        return home
+
+
+@contextlib.contextmanager
+def shopping(rig: Rig) -> Iterator[Customer]:
+    customer, stop = Customer(rig, "10.77.0.1"), threading.Event()
+
+    def write() -> None:
+        count = 0
+        while not stop.wait(1):
+            customer.write(f"key{(count := count + 1)}")
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield customer
+    finally:
+        stop.set()
+        thread.join()

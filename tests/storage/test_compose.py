@@ -1,0 +1,106 @@
+"""`crm protect --compose` with Debian 14's Docker and the real DRBD, under a client that writes all the time."""
+
+from __future__ import annotations
+
+import pytest
+from compose_shop import ADDRESS, CONTAINERS, DATABASE, Customer, build, list_running, shopping, with_docker, with_shop
+from rig import Rig, until
+from rig_faults import bring_back, cut_power, other
+from rig_stages import MARKS, booted, clustered, machines, settle, user_mode_files
+from volume_service import await_copy
+
+pytestmark = [pytest.mark.extended, pytest.mark.needs("/usr/lib/postgresql/15/bin/postgres"), *MARKS]
+
+PROTECT = f"protect --compose /srv/shop --ip {ADDRESS} --data-size 300M"
+UPDATE = "cd /srv/shop && docker compose --profile jobs up -d --pull never"
+STARTS = "docker events --since 1 --until $(date +%s.%N) -f event=start --format '{{.Actor.Attributes.name}}'"
+
+
+def take_over(rig: Rig, customer: Customer) -> None:
+    assert customer.find_server() == "n1"
+    assert DATABASE in rig.run("n2", f"crm --preview {PROTECT} 2>&1")
+    assert rig.each("ls /etc/systemd/system | grep -c shop || true") == ["0\n"] * 2
+    said = rig.run("n2", f"crm --force {PROTECT}")
+    assert "n2 has each flushed write" in said and "shop-db-1 runs, and is healthy." in said, said
+    customer.address = ADDRESS
+    assert list_running(rig, customer.find_server()) == CONTAINERS
+    rig.wait("n2", "crm status | grep 'shop-db-1 on n1 runs, and is healthy'")
+
+
+def drill(rig: Rig, customer: Customer) -> None:
+    said = rig.run("n1", "crm --force drill shop")
+    assert "On n2, shop-db-1 runs, and is healthy." in said, said
+    assert customer.find_server() == "n1"
+
+
+def survive_power_cut(rig: Rig, customer: Customer) -> None:
+    cut_power(rig, old := customer.find_server())
+    assert list_running(rig, customer.find_server()) == CONTAINERS
+    bring_back(rig, old)
+    await_copy(rig, other(old))
+    assert not rig.run(old, STARTS)
+
+
+def misuse_spare(rig: Rig, customer: Customer) -> None:
+    spare = other(home := customer.find_server())
+    assert rig.attempt(spare, UPDATE).returncode
+    assert rig.attempt(spare, "docker run --rm -v shop_rows:/rows localhost/database sh -c :").returncode
+    rig.run(spare, "docker compose -p shop down -v; docker system prune -af --volumes && docker volume prune -af")
+    rig.wait(spare, "test $(docker images -q | sort -u | wc -l) = 2")
+    assert customer.find_server() == home
+
+
+def update(rig: Rig, customer: Customer, version: int = 2) -> None:
+    home = customer.find_server()
+    since = rig.run(home, "systemctl show -p InvocationID compose-project-shop")
+    image = build(rig, home, version)
+    rig.run(home, UPDATE)
+    rig.wait(other(home), f"docker image inspect {image}")
+    assert (customer.find_server(), customer.stored[-1][1]) == (home, version)
+    assert rig.run(home, "systemctl show -p InvocationID compose-project-shop") == since
+    assert "fail-count" not in rig.run(home, "cibadmin -Q")
+
+
+def refuse_older_image(rig: Rig, customer: Customer) -> None:
+    """The power fails between an update and the copy of its image."""
+    spare = other(home := customer.find_server())
+    rig.run(spare, "systemctl stop vigil-images-shop")
+    build(rig, home, 3)
+    rig.run(home, UPDATE)
+    until(lambda: customer.stored[-1][1] == 3, "the update serves")
+    cut_power(rig, home)
+    rig.wait(spare, "crm status | grep 'the data have last run with the image'")
+    assert not list_running(rig, spare)
+    rig.run(spare, "systemctl start vigil-images-shop")
+    bring_back(rig, home)
+    rig.run(spare, "crm resource cleanup shop")
+    await_copy(rig, customer.find_server())
+
+
+def give_back(rig: Rig, customer: Customer) -> None:
+    settle(rig, home := customer.find_server())
+    assert f"The project shop runs on {home}, with its restart policies." in rig.run(home, "crm --force unprotect shop")
+    assert customer.find_server() == home
+    policies = rig.run(home, f"docker inspect -f '{{{{.HostConfig.RestartPolicy.Name}}}}' {' '.join(CONTAINERS)}")
+    assert policies.split() == ["unless-stopped", "always", "on-failure"]
+    assert (
+        rig.each("find /etc/systemd/system /var/lib/vigil-compose -name '*shop*'; mount | grep drbd || :") == [""] * 2
+    )
+    customer.address = f"10.77.0.{home[1]}"
+    rig.off(home)
+    rig.boot(home)
+    assert customer.find_server() == home
+
+
+STORY = (
+    *(take_over, drill, survive_power_cut, misuse_spare, survive_power_cut, survive_power_cut),
+    *(update, survive_power_cut, refuse_older_image, give_back),
+)
+
+
+def test_a_project_keeps_its_data_and_images_from_the_takeover_to_its_return() -> None:
+    if not user_mode_files():
+        pytest.skip("needs User-mode Linux")
+    with machines(with_docker, booted, with_shop, clustered, user_mode=True) as rig, shopping(rig) as customer:
+        for step in STORY:
+            step(rig, customer)

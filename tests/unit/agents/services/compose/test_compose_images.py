@@ -1,0 +1,251 @@
+"""Newer data never meet an older image: the record, the start and the keeper of a project, with a mock of Docker."""
+
+import json
+import shutil
+import struct
+import time
+from contextlib import contextmanager
+from types import SimpleNamespace
+
+import pytest
+from mock_docker import MockDocker, image_id
+
+from agents.runner.host import StepError
+from agents.services.compose import checks, docker, facts, images, logs, record, starting
+from agents.services.compose.docker import Invocation
+from agents.services.compose.images import Exchange, Settings
+from agents.services.compose.keeper import RETRY_S, Keeper
+from agents.services.compose.record import Record
+
+HERE = Settings("shop", "/srv/shop", "n2", ["n1"], 5479, "")
+
+
+class Peer:
+    """The other node, which has these versions of the image."""
+
+    def __init__(self, engine, *versions, wanted=None):
+        self.engine, self.images, self.wanted, self.fetches = engine, set(map(image_id, versions)), wanted, 0
+
+    def ask_wanted(self):
+        return self.wanted
+
+    def fetch(self, wanted):
+        self.fetches += 1
+        self.engine.images |= self.images & wanted.keys()
+        return dict.fromkeys(wanted.keys() - self.engine.images, "no connection")
+
+
+@pytest.fixture
+def engine(tmp_path, monkeypatch):
+    made = MockDocker(tmp_path)
+    (tmp_path / "home/shop").mkdir(parents=True)
+    monkeypatch.setattr(docker, "RUN", tmp_path)
+    monkeypatch.setattr(docker, "run_compose", made.compose)
+    monkeypatch.setattr(facts, "RUN", tmp_path / "run")
+    monkeypatch.setattr(facts, "HOME", tmp_path / "home")
+    yield made
+    made.close()
+
+
+def arrive(version, name="shop", node="n1", **more):
+    """Mount data on which a version has last run."""
+    first = Record(Invocation("shop", "/srv/shop"), node, {"web": [name, image_id(version)], **more})
+    record.change("shop", lambda _: first, first)
+
+
+def recorded():
+    return int(record.note_containers("shop", "n2").images["web"][1][7:], 16)
+
+
+def lacks():
+    return list(json.loads(checks.locate_report("shop").read_bytes())["lacks"].values())
+
+
+def test_a_start_refuses_an_older_image_of_the_same_name(engine):
+    engine.pull("shop", 1)
+    arrive(2)
+    with pytest.raises(StepError, match=r"last run with the image shop .* Bring n1 back.* docker compose up -d"):
+        starting.start(HERE, Peer(engine))
+    assert (engine.started, record.read("shop").node) == ([], "n1")
+
+
+def test_a_person_can_choose_the_older_image(engine):
+    engine.pull("shop", 1)
+    arrive(2)
+    engine.create("web", "shop")
+    starting.start(HERE, Peer(engine))
+    assert engine.started == [("web", 1)]
+
+
+def test_a_start_fetches_the_image_and_gives_it_the_name(engine):
+    engine.pull("shop", 1)
+    arrive(2)
+    starting.start(HERE, Peer(engine, 2))
+    assert (engine.started, engine.names["shop"], recorded()) == ([("web", 2)], image_id(2), 2)
+
+
+def test_a_pull_alone_updates_nothing_and_is_not_lost(engine):
+    engine.pull("old", 1)
+    engine.pull("shop", 2)
+    arrive(1, node="n2")
+    starting.start(HERE, Peer(engine))
+    assert (engine.started, engine.names["shop"], recorded()) == ([("web", 1)], image_id(2), 1)
+
+
+@pytest.mark.parametrize(("ran", "written"), [("shop:2", "shop:latest"), ("shop@sha256:1", "shop@sha256:1")])
+def test_an_edit_that_was_not_applied_and_a_digest_get_the_recorded_image(engine, ran, written):
+    engine.pull("shop:latest", 1)
+    engine.config["services"]["web"]["image"] = written
+    arrive(2, ran)
+    starting.start(HERE, Peer(engine, 2))
+    assert engine.started == [("web", 2)]
+    assert record.note_containers("shop", "n2").images["web"] == [ran, image_id(2)]
+
+
+def test_two_services_with_one_name_keep_their_own_versions(engine):
+    engine.config["services"] |= {"worker": {"image": "shop"}, "new": {"image": "absent"}}
+    arrive(2, worker=["shop", image_id(1)], removed=["gone", image_id(9)])
+    starting.start(HERE, Peer(engine, 1, 2))
+    assert (engine.started, engine.names["shop"]) == ([("web", 2), ("worker", 1)], image_id(2))
+    assert record.read("shop").images.keys() == {"web", "worker"}
+
+
+def test_a_container_from_before_the_boot_neither_counts_nor_starts(engine):
+    engine.pull("shop", 1)
+    left = engine.create("web", "shop", running=False, created_s=1)
+    arrive(2)
+    starting.start(HERE, Peer(engine, 2))
+    assert engine.started == [("web", 2)] and left["Id"] not in engine.containers
+
+
+def test_nor_does_a_second_copy_from_before_the_data_came(engine):
+    engine.pull("shop", 1)
+    engine.create("web", "shop", running=False, created_s=time.time() - 1)
+    assert record.note_containers("shop", "n2") is None
+    arrive(2)
+    assert recorded() == 2
+
+
+def test_it_counts_if_no_other_node_has_had_the_data_since(engine):
+    engine.pull("shop", 2)
+    engine.create("web", "shop", running=False, created_s=1)
+    arrive(1, node="n2")
+    assert recorded() == 2
+
+
+def test_a_migration_by_compose_run_counts_and_outlasts_its_container(engine):
+    engine.pull("shop", 1)
+    arrive(1, node="n2")
+    engine.create("web", "shop")
+    assert recorded() == 1
+    engine.pull("shop", 2)
+    job = engine.create("web", "shop", one_off=True)
+    assert recorded() == 2
+    del engine.containers[job["Id"]]
+    assert recorded() == 2
+
+
+def test_nothing_starts_or_is_noted_without_the_data(engine):
+    engine.pull("shop", 1)
+    engine.create("web", "shop")
+    with pytest.raises(StepError, match="the data of shop are not here"):
+        starting.start(HERE, Peer(engine))
+    assert not list((facts.HOME / "shop").iterdir())
+
+
+def with_volume(engine):
+    engine.config["volumes"]["rows"] = {"name": "shop_rows"}
+    engine.config["services"]["web"]["volumes"] = [{"type": "volume", "source": "rows", "target": "/rows"}]
+    arrive(1)
+    return engine.root / "volumes/shop_rows/_data"
+
+
+def test_a_volume_that_has_stayed_on_the_other_node_is_not_made_anew(engine):
+    with_volume(engine)
+    with pytest.raises(StepError, match="the volume shop_rows has its data only on n1"):
+        starting.start(HERE, Peer(engine, 1))
+    assert not engine.started and not engine.volumes
+
+
+def test_a_volume_keeps_its_mode_also_if_its_first_start_breaks_off(engine):
+    (folder := with_volume(engine)).mkdir(0o700, parents=True)
+    engine.breaks_after_volume = True
+    with pytest.raises(StepError):
+        starting.start(HERE, Peer(engine, 1))
+    starting.start(HERE, Peer(engine))
+    assert (folder.stat().st_mode & 0o777, record.read("shop").owners) == (0o700, {})
+
+
+def test_a_start_needs_the_health_checks(engine):
+    engine.config["services"]["web"]["health"] = "starting"
+    arrive(1)
+    with pytest.raises(StepError, match="the health check of shop-web-1 has not passed"):
+        starting.start(HERE, Peer(engine, 1), limit_s=0)
+
+
+def test_a_spare_follows_an_update_and_a_prune(engine):
+    peer = Peer(engine, 1, 2, wanted={image_id(1): "shop"})
+    keeper = Keeper(HERE, peer)
+    engine.create("web", "shop", running=False)
+    keeper.do_round(0)
+    assert (engine.images, engine.containers, lacks()) == ({image_id(1)}, {}, [])
+    peer.wanted = {image_id(2): "shop"}
+    keeper.do_round(1)
+    assert engine.images == {image_id(2)}
+    engine.images, engine.names = set(), {}
+    keeper.do_round(2)
+    assert (engine.images, lacks()) == ({image_id(2)}, [])
+
+
+def test_a_failed_copy_is_told_and_repeated_later(engine):
+    keeper = Keeper(HERE, peer := Peer(engine, wanted={image_id(1): "shop"}))
+    for now_s in (0, 1, RETRY_S):
+        keeper.do_round(now_s)
+    assert peer.fetches == 2
+    assert lacks() == ["it lacks the image shop (000000000000), whose copy has failed: no connection"]
+
+
+def test_a_stopped_docker_is_told_and_not_started(engine):
+    (docker.RUN / "docker.pid").unlink()
+    Keeper(HERE, Peer(engine, wanted={image_id(1): "shop"})).do_round(0)
+    assert "Docker does not run" in lacks()[0]
+
+
+@pytest.mark.parametrize(
+    ("size", "blocks", "why"),
+    [
+        (100, [b"archive of ", image_id(1).encode()], ""),
+        (100, [b"archive of ", image_id(2).encode()], "another id"),
+        (2000, [], "too little room"),
+        (100, [b"x" * 600] * 2, "too little room"),
+    ],
+)
+def test_a_copy_is_bounded_and_has_the_right_id(engine, monkeypatch, tmp_path, size, blocks, why):
+    frames = iter((*blocks, b""))
+    link = SimpleNamespace(send=lambda **_: None, receive=lambda: {"size": size}, receive_bytes=lambda: next(frames))
+    monkeypatch.setattr(images.Caller, "call", contextmanager(lambda *_: (yield link)))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=images.RESERVE_BYTES + 2000))
+    cluster = {"cluster": {"key_file": ""}, "nodes": [{"name": "n1", "endpoints": [{"host": "127.0.0.1"}]}]}
+    (resolved := tmp_path / "resolved.json").write_text(json.dumps(cluster))
+    failed = Exchange(Settings("shop", "", "n2", ["n1"], 1, str(resolved))).fetch({image_id(1): "shop"})
+    assert why in failed[image_id(1)] if why else not failed
+    assert (image_id(1) in engine.images) is not bool(why)
+
+
+def test_a_node_gives_only_the_images_of_the_project(engine):
+    engine.pull("shop", 1)
+    engine.pull("private", 2)
+    arrive(1)
+    sent = []
+    for version in (1, 2):
+        asking = SimpleNamespace(identify=lambda _: "n1", receive=lambda each=version: {"image": image_id(each)})
+        asking.send, asking.send_bytes = lambda **message: sent.append(next(iter(message))), sent.append
+        Exchange(HERE).serve(asking)
+    assert sent == ["size", f"archive of {image_id(1)}".encode(), b"", "refused"]
+
+
+def test_a_log_has_no_secret_of_its_container(engine):
+    engine.create("web", "shop")["Config"]["Env"] = ["DB_PASSWORD=tiger-lily"]
+    engine.log = b"".join(struct.pack("!4xI", len(each)) + each for each in (b"ready\nusing tiger", b"-lily\n"))
+    first, second = logs.read("shop", 10)
+    assert first == "shop-web-1 | ready" and "tiger" not in second
