@@ -53,7 +53,7 @@ services:
     command: database
     stop_signal: SIGINT
     volumes: ["rows:/rows"]
-    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 10s, timeout: 60s, start_period: 300s}
+    healthcheck: {test: [CMD, pg_isready, -h127.0.0.1, -dpostgres], interval: 10s, timeout: 60s, start_period: 300s}
   web:
     image: localhost/shop
     restart: always
