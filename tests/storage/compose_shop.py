@@ -53,13 +53,14 @@ services:
     command: database
     stop_signal: SIGINT
     volumes: ["rows:/rows"]
+    networks: {default: {ipv4_address: 172.30.0.200}}  # Docker's name server needs a packet filter.
     healthcheck: {test: [CMD, pg_isready, -h127.0.0.1, -dpostgres], interval: 10s, timeout: 60s, start_period: 300s}
   web:
     image: localhost/shop
     restart: always
     init: true
     command: httpd -f -h /www
-    environment: {PGHOST: db, PGUSER: shop, PGDATABASE: postgres}
+    environment: {PGHOST: 172.30.0.200, PGUSER: shop, PGDATABASE: postgres}
     depends_on: {db: {condition: service_healthy}}
     ports: ["${PORT}:80"]
     volumes: ["./uploads:/uploads"]
@@ -73,6 +74,8 @@ services:
     profiles: [debug]
 volumes:
   rows:
+networks:
+  default: {ipam: {config: [subnet: 172.30.0.0/24]}}
 END
 printf 'services:\\n  worker:\\n    restart: on-failure:3\\n' > compose.override.yaml
 docker compose --profile jobs up -d --pull never

@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.extended, pytest.mark.needs("/usr/lib/postgresql/15/bi
 
 PROTECT = f"protect --compose /srv/shop --ip {ADDRESS} --data-size 300M"
 UPDATE = "cd /srv/shop && docker compose --profile jobs up -d --pull never"
+INVOCATION = "systemctl show -p InvocationID compose-project-shop"
 STARTS = "docker events --since 1 --until $(date +%s.%N) -f event=start --format '{{.Actor.Attributes.name}}'"
 
 
@@ -43,21 +44,26 @@ def survive_power_cut(rig: Rig, customer: Customer) -> None:
 
 def misuse_spare(rig: Rig, customer: Customer) -> None:
     spare = other(home := customer.find_server())
+    since = rig.run(home, INVOCATION)
     assert rig.attempt(spare, UPDATE).returncode
     assert rig.attempt(spare, "docker run --rm -v shop_rows:/rows localhost/database sh -c :").returncode
+    files = "{name: shop, services: {worker: {image: $(docker images -q | head -1), init: true, command: sleep 9d}}}"
+    rig.run(spare, f'echo "{files}" | docker compose -f - up -d --pull never')
+    until(lambda: not list_running(rig, spare), "the cluster ends the second copy", 120)
+    assert "found containers of shop on the spare" in rig.run(home, "crm events")
     rig.run(spare, "docker compose -p shop down -v; docker system prune -af --volumes && docker volume prune -af")
     rig.wait(spare, "test $(docker images -q | sort -u | wc -l) = 2")
-    assert customer.find_server() == home
+    assert (customer.find_server(), rig.run(home, INVOCATION)) == (home, since)
 
 
 def update(rig: Rig, customer: Customer, version: int = 2) -> None:
     home = customer.find_server()
-    since = rig.run(home, "systemctl show -p InvocationID compose-project-shop")
+    since = rig.run(home, INVOCATION)
     image = build(rig, home, version)
     rig.run(home, UPDATE)
     rig.wait(other(home), f"docker image inspect {image}")
     assert (customer.find_server(), customer.stored[-1][1]) == (home, version)
-    assert rig.run(home, "systemctl show -p InvocationID compose-project-shop") == since
+    assert rig.run(home, INVOCATION) == since
     assert "fail-count" not in rig.run(home, "cibadmin -Q")
 
 

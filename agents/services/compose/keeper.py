@@ -1,8 +1,8 @@
 """Runs on both nodes of a project, all the time: `python -m agents.services.compose.keeper PROJECT`.
 
 Theory of operation. Where the data are, it notes the image of each new container, and gives images to the spare. On the
-spare it fetches them, and removes the project's ended containers, so that nobody starts one there. What the node lacks,
-and how its containers are, stands in a file for `checks`.
+spare it fetches them, and removes the project's ended containers, so that nobody starts one there. It tells the
+cluster of one that runs. What the node lacks, and how its containers are, stands in a file for `checks`.
 
 `docker compose up` gives containers their restart policies again, until the next monitor. So the keeper leaves a
 standing guard, which switches them off at the next boot.
@@ -16,12 +16,17 @@ import sys
 import threading
 import time
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
+from pathlib import Path
 from typing import Final
+from xml.etree import ElementTree
 
+from agents.common.ipc.client import Client
+from agents.common.ipc.errors import ApiError
 from agents.common.linux import durable
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
+from agents.runner.host import StepError
 from agents.services.compose import checks, docker, facts, images, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.storage.mirror.transfer.connection import Server
@@ -37,7 +42,8 @@ class Keeper:
         self._settings, self._exchange = settings, exchange
         self._wanted: Mapping[str, str] = {}
         self._failed: dict[str, str] = {}
-        self._retry_s = 0.0
+        self._reported: set[str] = set()
+        self._retry_s = self._probe_s = 0.0
 
     def do_round(self, now_s: float) -> None:
         name = self._settings.name
@@ -57,6 +63,7 @@ class Keeper:
             self._wanted = wanted
             if record.read(name) is None:
                 docker.remove_ended(name)
+                self._report_second_copy(now_s)
         missing = images.list_missing(self._wanted)
         if missing and (now_s >= self._retry_s or not self._failed.keys() >= set(missing)):
             self._tell_missing(missing)
@@ -65,6 +72,25 @@ class Keeper:
         if wanted and not missing:
             images.keep_only(name, wanted)
         self._tell_missing(missing)
+
+    def _report_second_copy(self, now_s: float) -> None:
+        """Let the cluster probe this node now, and not only in its next round. The cluster decides about the stop."""
+        name = self._settings.name
+        running = {each["Id"] for each in docker.list_containers(name) if each["State"] == "running"}
+        if not running or (running <= self._reported and now_s < self._probe_s):
+            return
+        self._reported, self._probe_s = running, now_s + RETRY_S
+        unit = f"//resources//primitive[@type='{facts.name_unit(name).removesuffix('.service')}']"
+        text = f"found containers of {name} on the spare {self._settings.node}"
+        try:
+            with closing(Client(str(Path(self._settings.resolved).parent))) as client:
+                resource = ElementTree.fromstring(client.call("cib.query", xpath=unit)["xml"]).get("id")
+                if resource and record.read(name) is None:
+                    client.call("events.request", text=text)
+                    client.call("resource.refresh", resource=resource, node=self._settings.node, alone=True)
+        except ApiError as error:
+            self._probe_s = now_s
+            raise StepError(f"it has {text}, and cannot tell the cluster: {error.message}") from None
 
     def _tell_missing(self, missing: list[str]) -> None:
         def explain(image: str) -> str:

@@ -5,6 +5,7 @@ import shutil
 import struct
 import time
 from contextlib import contextmanager
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -195,6 +196,30 @@ def test_a_spare_follows_an_update_and_a_prune(engine):
     engine.images, engine.names = set(), {}
     keeper.do_round(2)
     assert (engine.images, lacks()) == ({image_id(2)}, [])
+
+
+def test_a_spare_lets_the_cluster_probe_for_each_new_second_copy(engine, monkeypatch):
+    calls = []
+
+    def call(method, **params):
+        calls.append((method, params.get("resource"), params.get("node")))
+        return {"xml": '<primitive id="unit"/>'}
+
+    monkeypatch.setattr("agents.services.compose.keeper.Client", lambda _: SimpleNamespace(call=call, close=list))
+    keeper, counts = Keeper(HERE, Peer(engine, 1, wanted={image_id(1): "shop"})), []
+    for now_s, is_new in enumerate((False, True, False, True)):
+        if is_new:
+            engine.create("web", "shop")
+        keeper.do_round(now_s)
+        counts.append(calls.count(("resource.refresh", "unit", "n2")))
+    assert counts == [0, 1, 1, 2]
+
+
+def test_a_second_copy_is_a_finding_if_the_daemon_does_not_answer(engine, tmp_path):
+    engine.create("web", "shop")
+    settings = replace(HERE, resolved=str(tmp_path / "resolved.json"))
+    Keeper(settings, Peer(engine, 1, wanted={image_id(1): "shop"})).do_round(0)
+    assert "found containers of shop on the spare n2, and cannot tell the cluster" in lacks()[0]
 
 
 def test_a_failed_copy_is_told_and_repeated_later(engine):
