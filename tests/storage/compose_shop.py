@@ -19,7 +19,11 @@ from volume_service import PATIENT
 ADDRESS = "10.77.0.100"
 CONTAINERS = ["shop-db-1", "shop-web-1", "shop-worker-1"]
 DATABASE = "/var/lib/docker/volumes/shop_rows/_data"
-_PROGRAMS = "usr/bin/docker usr/bin/containerd usr/bin/containerd-shim-runc-v2 usr/sbin/dockerd usr/sbin/docker-proxy"
+_PROGRAMS = (
+    *(f"usr/bin/{each}" for each in ("docker", "containerd", "containerd-shim-runc-v2", "docker-registry")),
+    *(f"usr/sbin/{each}" for each in ("dockerd", "docker-proxy")),
+    *(f"usr/libexec/docker/cli-plugins/docker-{each}" for each in ("compose", "buildx")),
+)
 """Debian 14's runc needs a newer C library, so that of Debian 12 stays."""
 _POSTGRESQL = Path("/usr/lib/postgresql/15")
 _NODE = f"""set -e
@@ -42,12 +46,14 @@ echo "$QUERY_STRING" >> /uploads/keys && sync /uploads/keys /uploads || exit
 printf 'Content-Type: text/plain\\r\\n\\r\\nstored by version %s\\n' "$(cat /version)\"""",
 }
 _PROJECT = """set -e
-mkdir -p /srv/shop/uploads && cd /srv/shop
+mkdir -p /srv/shop/{uploads,worker} && cd /srv/shop
 echo PORT=8080 > .env
+printf 'FROM localhost/database\\nCOPY version /\\n' > worker/Dockerfile
 cat > compose.yaml <<'END'
 services:
   db:
     image: localhost/database
+    pull_policy: never
     restart: unless-stopped
     user: "701"
     command: database
@@ -56,7 +62,7 @@ services:
     networks: {default: {ipv4_address: 172.30.0.200}}  # Docker's name server needs a packet filter.
     healthcheck: {test: [CMD, pg_isready, -h127.0.0.1, -dpostgres], interval: 10s, timeout: 60s, start_period: 300s}
   web:
-    image: localhost/shop
+    image: 127.0.0.1:5000/shop
     restart: always
     init: true
     command: httpd -f -h /www
@@ -65,21 +71,46 @@ services:
     ports: ["${PORT}:80"]
     volumes: ["./uploads:/uploads"]
   worker:
-    image: localhost/shop
+    build: worker
     profiles: [jobs]
     init: true
-    command: sleep 9d
+    command: sh -c 'echo "worker $$(cat /version) waits"; exec sleep 9d'
   debugger:
     image: localhost/absent
     profiles: [debug]
+  restore:
+    image: localhost/database
+    profiles: [restore]
+    network_mode: none
+    command: sh -c 'echo restored >> /uploads/restores'
+    volumes: ["./uploads:/uploads"]
 volumes:
   rows:
 networks:
   default: {ipam: {config: [subnet: 172.30.0.0/24]}}
 END
 printf 'services:\\n  worker:\\n    restart: on-failure:3\\n' > compose.override.yaml
-docker compose --profile jobs up -d --pull never
-sync
+"""
+_UPDATE = """set -e
+name=127.0.0.1:5000/shop
+echo '{version: 0.1, http: {addr: "127.0.0.1:5000"}, storage: {filesystem: {rootdirectory: /var/tmp/images}}}' > /run/registry.yml
+systemd-run -q --collect -u registry docker-registry serve /run/registry.yml
+trap 'systemctl stop registry' EXIT
+docker run --name build --network none localhost/database sh -c "echo $version > /version"
+docker commit build $name:amd64
+docker rm build
+tar -c -C /etc hostname | docker import --platform linux/arm64 - $name:arm64
+docker push -q $name:amd64
+docker push -q $name:arm64
+docker manifest create --insecure $name $name:amd64 $name:arm64
+docker manifest push --insecure --purge $name
+docker rmi $name:amd64 $name:arm64
+
+cd /srv/shop
+echo $version > worker/version
+docker compose --profile jobs pull -q --ignore-buildable
+docker compose --profile jobs build -q
+docker compose --profile jobs up -d
 """
 
 
@@ -87,25 +118,38 @@ def with_docker(rig: Rig) -> None:
     unpack(rig, [Application("docker", "docker.io containerd busybox-static", "", {})])
 
 
-def with_shop(rig: Rig) -> None:
-    """Start the project on n1. n2 has only Docker."""
+def with_newer_docker(rig: Rig) -> None:
     newer = rig_image.unpacked("newer-docker")
-    for each in (*_PROGRAMS.split(), "usr/libexec/docker/cli-plugins/docker-compose"):
+    for each in _PROGRAMS:
         rig.install(newer / each, f"/{each}")
     rig.each(_NODE)
+
+
+def with_containerd_store(rig: Rig) -> None:
+    """Choose the store that a new installation of Docker 29 has."""
+    rig.each("""sed -i 's/}$/, "features": {"containerd-snapshotter": true}}/' /etc/docker/daemon.json && sync""")
+    assert rig.each("systemctl restart docker && docker info -f '{{.Driver}}'") == ["overlayfs\n"] * 2
+
+
+def with_shop(rig: Rig) -> None:
+    """Start the project on n1. n2 has only Docker."""
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as archive:
         subprocess.run(["tar", "-C", _write_image(Path(folder)), "-c", "."], stdout=archive, check=True)
         archive.seek(0)
         command = f"docker import -c 'ENV PATH=/bin:{_POSTGRESQL}/bin' - localhost/database"
         subprocess.run(rig.ssh("n1", command), stdin=archive, check=True)
-    build(rig, "n1", 1)
     rig.run("n1", _PROJECT)
+    update_shop(rig, "n1", 1)
+    rig.run("n1", "sync")
 
 
-def build(rig: Rig, node: str, version: int) -> str:
-    """Make a version of the application's image on one node, and return its id."""
-    made = f"docker run --name build --network none localhost/database sh -c 'echo {version} > /version'"
-    return rig.run(node, f"{made} && docker commit build localhost/shop && docker rm build >/dev/null && sync").strip()
+def update_shop(rig: Rig, node: str, version: int) -> list[str]:
+    """Pull a version of the application, build one of the worker, and start both. Return the ids of their images.
+
+    The registry runs on the node, and only meanwhile. As with published images, the name has a second platform.
+    """
+    rig.run(node, f"version={version}\n{_UPDATE}")
+    return rig.run(node, "docker inspect -f '{{.Image}}' shop-web-1 shop-worker-1").split()
 
 
 def _write_image(root: Path) -> Path:

@@ -2,14 +2,30 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
-from compose_shop import ADDRESS, CONTAINERS, DATABASE, Customer, build, list_running, shopping, with_docker, with_shop
-from rig import Rig, until
+from compose_shop import (
+    ADDRESS,
+    CONTAINERS,
+    DATABASE,
+    Customer,
+    list_running,
+    shopping,
+    update_shop,
+    with_containerd_store,
+    with_docker,
+    with_newer_docker,
+    with_shop,
+)
+from playwright.sync_api import expect
+from rig import LIMIT_S, Rig, until
+from rig_console import browsing
 from rig_faults import bring_back, cut_power, other
 from rig_stages import MARKS, booted, clustered, machines, settle, user_mode_files
 from volume_service import await_copy
 
-pytestmark = [pytest.mark.extended, pytest.mark.needs("/usr/lib/postgresql/15/bin/postgres"), *MARKS]
+pytestmark = [pytest.mark.extended, pytest.mark.needs("/usr/lib/postgresql/15/bin/postgres", "chromium"), *MARKS]
 
 PROTECT = f"protect --compose /srv/shop --ip {ADDRESS} --data-size 300M"
 UPDATE = "cd /srv/shop && docker compose --profile jobs up -d --pull never"
@@ -26,17 +42,45 @@ def take_over(rig: Rig, customer: Customer) -> None:
     customer.address = ADDRESS
     assert list_running(rig, customer.find_server()) == CONTAINERS
     rig.wait("n2", "crm status | grep 'shop-db-1 on n1 runs, and is healthy'")
+    assert "worker 1 waits" in rig.run("n2", "crm status --full")
+
+
+def take_over_in_console(rig: Rig, customer: Customer) -> None:
+    def browse() -> None:
+        with browsing(rig) as page:
+            page.goto("/configuration/form/protect-compose")
+            for label, value in {"Folder": "/srv/shop", "Address": ADDRESS}.items():
+                page.get_by_label(label, exact=True).fill(value)
+            page.get_by_role("button", name="Show the plan").click()
+            page.get_by_text("shop will stop while its last changes are copied.").wait_for()
+            page.get_by_label("I agree to this").check()
+            page.get_by_role("button", name="Commit").click()
+            expect(page.locator("#state")).to_contain_text("n2 has each flushed write", timeout=LIMIT_S * 1000)
+            rig.wait("n1", "crm status | grep 'shop-db-1 on n1 runs, and is healthy'")
+            page.goto("/services/shop")
+            for text in ("shop-db-1 runs, and is healthy", "shop-worker-1 | worker 1 waits"):
+                expect(page.locator("body")).to_contain_text(text, timeout=60_000)
+
+    with ThreadPoolExecutor() as thread:
+        thread.submit(browse).result()
+    customer.address = ADDRESS
+    assert list_running(rig, customer.find_server()) == CONTAINERS
 
 
 def drill(rig: Rig, customer: Customer) -> None:
+    """A job that a person has run once is not repeated by a start."""
+    rig.run("n1", "cd /srv/shop && docker compose up restore")
     said = rig.run("n1", "crm --force drill shop")
+    assert "On n2, shop-worker-1 runs, and has no health check. Its log ends with: worker 1 waits" in said, said
+    assert rig.run("n1", "cat /srv/shop/uploads/restores") == "restored\n"
     assert "On n2, shop-db-1 runs, and is healthy." in said, said
     assert customer.find_server() == "n1"
 
 
 def survive_power_cut(rig: Rig, customer: Customer) -> None:
     cut_power(rig, old := customer.find_server())
-    assert list_running(rig, customer.find_server()) == CONTAINERS
+    assert list_running(rig, new := customer.find_server()) == CONTAINERS
+    assert rig.run(new, "docker exec shop-worker-1 cat /version") == f"{customer.stored[-1][1]}\n"
     bring_back(rig, old)
     await_copy(rig, other(old))
     assert not rig.run(old, STARTS)
@@ -52,16 +96,15 @@ def misuse_spare(rig: Rig, customer: Customer) -> None:
     until(lambda: not list_running(rig, spare), "the cluster ends the second copy", 120)
     assert "found containers of shop on the spare" in rig.run(home, "crm events")
     rig.run(spare, "docker compose -p shop down -v; docker system prune -af --volumes && docker volume prune -af")
-    rig.wait(spare, "test $(docker images -q | sort -u | wc -l) = 2")
+    rig.wait(spare, "test $(docker images -q | sort -u | wc -l) = 3")
     assert (customer.find_server(), rig.run(home, INVOCATION)) == (home, since)
 
 
 def update(rig: Rig, customer: Customer, version: int = 2) -> None:
     home = customer.find_server()
     since = rig.run(home, INVOCATION)
-    image = build(rig, home, version)
-    rig.run(home, UPDATE)
-    rig.wait(other(home), f"docker image inspect {image}")
+    images = update_shop(rig, home, version)
+    rig.wait(other(home), f"docker image inspect {' '.join(images)} && ! ls /var/lib/vigil-compose/*.loading")
     assert (customer.find_server(), customer.stored[-1][1]) == (home, version)
     assert rig.run(home, INVOCATION) == since
     assert "fail-count" not in rig.run(home, "cibadmin -Q")
@@ -71,8 +114,7 @@ def refuse_older_image(rig: Rig, customer: Customer) -> None:
     """The power fails between an update and the copy of its image."""
     spare = other(home := customer.find_server())
     rig.run(spare, "systemctl stop vigil-images-shop")
-    build(rig, home, 3)
-    rig.run(home, UPDATE)
+    update_shop(rig, home, 3)
     until(lambda: customer.stored[-1][1] == 3, "the update serves")
     cut_power(rig, home)
     rig.wait(spare, "crm status | grep 'the data have last run with the image'")
@@ -102,11 +144,16 @@ STORY = (
     *(take_over, drill, survive_power_cut, misuse_spare, survive_power_cut, survive_power_cut),
     *(update, survive_power_cut, refuse_older_image, give_back),
 )
+SHORT_STORY = (take_over_in_console, update, survive_power_cut, misuse_spare, survive_power_cut, give_back)
 
 
-def test_a_project_keeps_its_data_and_images_from_the_takeover_to_its_return() -> None:
+@pytest.mark.parametrize(
+    ("store", "story"), [((), STORY), ((with_containerd_store,), SHORT_STORY)], ids=["overlay2", "containerd"]
+)
+def test_a_project_keeps_its_data_and_images_from_the_takeover_to_its_return(store: tuple, story: tuple) -> None:
     if not user_mode_files():
         pytest.skip("needs User-mode Linux")
-    with machines(with_docker, booted, with_shop, clustered, user_mode=True) as rig, shopping(rig) as customer:
-        for step in STORY:
+    stages = (with_docker, booted, with_newer_docker, *store, with_shop, clustered)
+    with machines(*stages, user_mode=True) as rig, shopping(rig) as customer:
+        for step in story:
             step(rig, customer)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from concurrent.futures import ThreadPoolExecutor
 
-import needs
 import pytest
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import expect
 from rig import LIMIT_S, Rig
+from rig_console import browsing
 from rig_image import call
 from rig_recipes import ADDRESS
 from rig_stages import MARKS
@@ -18,15 +17,7 @@ pytestmark = [pytest.mark.extended, *MARKS, pytest.mark.needs("chromium", "nft")
 
 
 def protect_in_a_browser(rig: Rig) -> None:
-    rig.run("n1", "systemctl start vigil-console")
-    rig.wait("n1", "ss -Htln sport 5414 | grep -q .")
-    (login,) = set(re.findall(r"/login#\S+", rig.run("n1", "crm console")))
-    rig.enter()
-    with sync_playwright() as playwright, playwright.chromium.launch(executable_path=needs.browser()) as browser:
-        page = browser.new_page(base_url="https://10.77.0.1:5414", ignore_https_errors=True)
-        page.set_default_timeout(LIMIT_S * 1000)
-        page.goto(login)
-        page.locator("#headline").wait_for()
+    with browsing(rig) as page:
         page.goto("/configuration/start")
         page.get_by_role("link", name="Protect an application").first.click()
         for label, value in {"Units": "rows", "Address": ADDRESS, "Data": "/srv/data '/srv/more files'"}.items():

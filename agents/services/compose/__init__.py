@@ -5,6 +5,7 @@ these folders has the record of the images that have last run on the data. A sta
 
     facts     the values that `crm.workflows.protect.compose` and the nodes exchange
     project   judges a resolved project: what follows the service, and what cannot
+    places    looks at this machine's paths for that judgement
     docker    asks the engine, and runs Compose
     record    the images that belong to the data
     starting  the unit's start

@@ -21,13 +21,15 @@ from urllib.parse import quote, urlencode
 from agents.common.process import programs
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
-from agents.runner.host import StepError
+from agents.runner.host import StepError, run
 from agents.services.compose.project import Json, is_one_off, read_label
 
 RUN = Path("/run")
 ANSWER_S: Final = 60
 STREAM_S: Final = 1800
 """Docker packs or unpacks a whole image before it says anything."""
+CONTAINERD: Final = Path("/var/lib/containerd")
+"""containerd's image store is here, if Docker uses the machine's containerd."""
 OVERRIDE: Final = "vigil-images.json"
 """The name of the file with which a start chooses images."""
 
@@ -117,6 +119,19 @@ def find(path: str) -> Json:
 
 def find_image(name: str) -> Json:
     return find(f"/images/{name}/json")
+
+
+def locate_images() -> list[Path]:
+    """Return the folders to which Docker may write an image."""
+    info = call("GET", "/info")
+    has_containerd = any("containerd" in value for _, value in info.get("DriverStatus") or ())
+    return [Path(info["DockerRootDir"]), *([CONTAINERD] if has_containerd and CONTAINERD.exists() else [])]
+
+
+def flush_images() -> None:
+    """Return when all images are on the disk. Docker flushes the list of its images, but not their files."""
+    for each in locate_images():
+        run("sync", "--file-system", each)
 
 
 def tag(image: str, name: str) -> None:

@@ -20,6 +20,8 @@ PORTS: Final = range(5479, 5469, -1)
 """firewalld's service `vigil` opens these. Mirrored folders take them from the other end."""
 START_S: Final = 600
 LEAST_STOP_S: Final = 90
+LOG_MARK: Final = " | "
+"""It stands between the name of a container and a line of its log."""
 _UNIT: Final = re.compile(rf"{COMPOSE_UNIT}({NAME.pattern})\.service")
 
 

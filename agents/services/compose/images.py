@@ -1,7 +1,9 @@
 """Copies images between the nodes of a project, over the mutual TLS of the members.
 
 Theory of operation. A spare asks, so no node can write to another one. The node with the record tells the ids, and
-gives only those images. Docker computes the id of what it loads, so an image with the right id is whole.
+gives only those images. Docker computes the id of what it loads, so an image with the right id is whole. But a power
+cut soon after the load leaves that id with empty files. So a mark stands for each copy until it is flushed, and an image
+with a mark counts as missing.
 
 A copy gets a name of its own, so that it does not count as dangling. The names that people use change only at a start.
 """
@@ -94,16 +96,28 @@ class Exchange:
         """Copy the images that this node lacks, one at a time. Return why each of those is still missing."""
         failed = {}
         facts.RUN.mkdir(0o700, exist_ok=True)
-        with (facts.RUN / f"{self._settings.name}.lock").open("a") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with (facts.RUN / "images.lock").open("a") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # Two projects can have the same image.
             for image in list_missing(wanted):
                 try:
-                    with self._call() as link:
-                        _take(link, image)
-                    docker.tag(image, _name_kept(self._settings.name, image))
+                    self._copy(image)
                 except FAILURES as error:
                     failed[image] = str(error)
         return failed
+
+    def _copy(self, image: str) -> None:
+        if (mark := _locate_mark(image)).exists():
+            with suppress(docker.NotFound):
+                docker.call("DELETE", f"/images/{image}", force="1")
+            durable.delete(mark)
+        with self._call() as link:
+            durable.write(mark, "")
+            try:
+                _take(link, image)
+                docker.tag(image, _name_kept(self._settings.name, image))
+            finally:
+                docker.flush_images()
+                durable.delete(mark)
 
     @contextmanager
     def _call(self) -> Iterator[Link]:
@@ -125,7 +139,11 @@ class Exchange:
 
 
 def list_missing(wanted: Mapping[str, str]) -> list[str]:
-    return [each for each in wanted if not docker.find_image(each)]
+    return [each for each in wanted if _locate_mark(each).exists() or not docker.find_image(each)]
+
+
+def _locate_mark(image: str) -> Path:
+    return facts.HOME / f"{image.partition(':')[2]}.loading"
 
 
 def describe(image: str, name: str) -> str:
@@ -169,7 +187,7 @@ def _give(link: Link, image: str) -> None:
 
 
 def _take(link: Link, image: str) -> None:
-    root = docker.call("GET", "/info")["DockerRootDir"]
+    root = min(docker.locate_images(), key=lambda each: shutil.disk_usage(each).free)
     room = (shutil.disk_usage(root).free - RESERVE_BYTES) // ROOM_FACTOR
     link.send(image=image)
     lack = StepError(f"{root} has too little room for it")

@@ -49,8 +49,10 @@ class Keeper:
         name = self._settings.name
         try:
             if found := record.note_containers(name, self._settings.node):
+                images.keep_only(name, found.wanted)
+                if found.wanted != self._wanted:  # After a power cut, this node may be the only one with a new image.
+                    docker.flush_images()
                 self._wanted = found.wanted
-                images.keep_only(name, self._wanted)
                 self._tell({}, docker.read_states(name))
             else:
                 self._be_spare(now_s)

@@ -11,6 +11,7 @@ from agents.common.secrecy import covered, values_in
 from agents.runner.host import StepError
 from agents.runner.systemd.journal import MAX_WIDTH
 from agents.services.compose import docker
+from agents.services.compose.facts import LOG_MARK
 from agents.services.compose.project import Json
 
 MAX_BYTES: Final = 1 << 18
@@ -28,7 +29,7 @@ def read(project: str, count: int) -> list[str]:
         return [f"The logs of the containers cannot be read: {error}"]
     share = max(count // max(len(containers), 1), LEAST_LINES)
     return [
-        printable(f"{each['Name'].removeprefix('/')} | {line}".expandtabs())[:MAX_WIDTH]
+        printable(f"{each['Name'].removeprefix('/')}{LOG_MARK}{line}".expandtabs())[:MAX_WIDTH]
         for each in containers
         for line in _read_one(each, share)
     ]

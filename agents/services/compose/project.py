@@ -70,6 +70,33 @@ def choose_services(config: Json, containers: Sequence[Json]) -> list[str]:
     return sorted(each for each in present if each in running | needed or not config["services"][each].get("profiles"))
 
 
+def choose_started(config: Json, noted: Iterable[str], chosen: Iterable[str]) -> list[str]:
+    """Return those of the services that have run which a start brings up. `chosen`: those of the takeover.
+
+    A person may have run a job of a profile since, such as a restore. To repeat it would destroy data. So a later
+    service of a profile counts only if Docker would start it at a boot, or if another service needs it.
+    """
+    known = {name: config["services"][name] for name in noted if name in config["services"]}
+    lasting = (name for name, each in known.items() if not each.get("profiles") or _starts_at_boot(each))
+    found = list({*lasting, *known.keys() & chosen})
+    for name in found:
+        found += [each for each in known[name].get("depends_on") or () if each in known and each not in found]
+    return sorted(found)
+
+
+def read_policy(service: Json) -> tuple[str, int]:
+    """Return the restart policy of a service in Docker's words, and its most attempts."""
+    kind, _, count = service.get("restart", "no").partition(":")
+    if deployed := (service.get("deploy") or {}).get("restart_policy"):
+        condition = deployed.get("condition", "any")
+        kind, count = {"any": "always", "none": "no"}.get(condition, condition), deployed.get("max_attempts")
+    return kind, int(count or 0) if kind == "on-failure" else 0
+
+
+def _starts_at_boot(service: Json) -> bool:
+    return read_policy(service)[0] in ("always", "unless-stopped")
+
+
 def survey(
     config: Json, services: Sequence[str], containers: Sequence[Json], files: Sequence[str], site: Site
 ) -> Survey:

@@ -45,6 +45,8 @@ class Record:
     """The ids of each node's containers."""
     owners: Mapping[str, Sequence[int]] = field(default_factory=dict)
     """User, group and mode of each volume's folder that Docker is about to change (`starting`)."""
+    chosen: Sequence[str] = ()
+    """The services that the last `crm protect` has taken over."""
 
     @property
     def wanted(self) -> dict[str, str]:

@@ -13,25 +13,23 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import durable, mount_table
+from agents.common.linux import durable
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
-from agents.services.compose import checks, docker, facts, images, keeper, project, record, starting
+from agents.services.compose import checks, docker, facts, images, keeper, places, project, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.facts import Host, Order
 from agents.services.compose.images import FAILURES, Exchange, Settings
-from agents.services.compose.project import Json, Kind
+from agents.services.compose.project import Json
 from agents.services.compose.record import Record
-from agents.storage.mirror.scope import is_within
 
 UNITS: Final = Path("/etc/systemd/system")
 FIRST_ANSWER_S: Final = 90
 """Time for a keeper that has just been started to open its port."""
 GRACE_S: Final = 10
 """Docker's time between the request to end and the kill, unless the service has its own."""
-_OF_NETWORK: Final = ("nfs", "nfs4", "cifs", "smb3", "ceph", "gfs2", "ocfs2", "autofs", "fuse.glusterfs", "fuse.sshfs")
 _HEAD: Final = "# Written by crm protect --compose. Put your changes into a drop-in.\n"
 _UNIT: Final = """\
 [Unit]
@@ -112,15 +110,25 @@ def _add_containers(host: Host, containers: Sequence[Json], found: Record | None
 def _add_survey(host: Host, order: Order, containers: Sequence[Json], found: Record | None) -> Host:
     called = found.invocation if found else _find_invocation(containers)
     config = called.resolve()
-    services = project.choose_services(config, containers) if host.running or not found else list(found.images)
-    services = [each for each in services if each in config["services"]]
+    if found and not host.running:
+        services = project.choose_started(config, found.images, found.chosen)
+    else:
+        services = project.choose_services(config, containers)
     drivers = {each["Name"]: each["Driver"] for each in docker.call("GET", "/networks")}
-    site = project.Site(called.folder, host.engine["folder"], order.ip, _look_at, drivers)
+    site = project.Site(called.folder, host.engine["folder"], order.ip, places.look_at, drivers)
     files = [*called.files, *called.env_files, *_list_env_files(called, services)]
     survey = project.survey(config, services, containers, files, site)
+    survey = replace(survey, problems=[*survey.problems, *_list_lost_images(services, containers)])
     if os.path.realpath(called.folder) != os.path.realpath(order.folder):
         survey = replace(survey, problems=[f"its project {host.name} is in {called.folder}, and not in {order.folder}"])
     return replace(host, survey=survey, files=called.files)
+
+
+def _list_lost_images(services: Sequence[str], containers: Sequence[Json]) -> Iterator[str]:
+    """Yield the images that no spare could get. containerd's store lets a container outlive its image."""
+    for each in containers:
+        if (name := project.read_label(each, "service")) in services and not docker.find_image(each["Image"]):
+            yield f"Docker no longer has the image of {name}; let it use the present one:  docker compose up -d"
 
 
 def _find_name(folder: str) -> str:
@@ -153,14 +161,6 @@ def _list_env_files(called: Invocation, services: Sequence[str]) -> list[str]:
         named = (each for name in services for each in config["services"][name].get("env_file") or ())
         return list(filter(os.path.exists, (each if isinstance(each, str) else each["path"] for each in named)))
     return []
-
-
-def _look_at(path: str) -> tuple[str, Kind]:
-    real = os.path.realpath(path)
-    above = [each for each in mount_table.read_all() if is_within(real, each.point)]
-    if above and max(reversed(above), key=lambda each: len(each.point)).kind in _OF_NETWORK:
-        return real, Kind.SHARED
-    return real, Kind.FOLDER if Path(real).is_dir() else Kind.FILE
 
 
 def _is_free(port: int) -> bool:
@@ -202,7 +202,8 @@ def _write_record(name: str, node: str) -> None:
 
     def edit(old: Record) -> Record:
         new = old.with_containers(node, containers, 0)
-        return replace(new, images={each: image for each, image in new.images.items() if each in services})
+        noted = {**first.with_containers(node, containers, 0).images, **new.images}
+        return replace(new, images={each: noted[each] for each in services}, chosen=services)
 
     (facts.HOME / name).mkdir(0o700, exist_ok=True)
     durable.flush(facts.HOME)
@@ -271,11 +272,7 @@ def _remove_unit(unit: str) -> None:
 def _restore_policies(found: Record) -> None:
     services = found.invocation.resolve()["services"]
     for each in docker.describe(docker.list_containers(found.invocation.name)):
-        service = services.get(project.read_label(each, "service"), {})
-        kind, _, count = service.get("restart", "no").partition(":")
-        if deployed := (service.get("deploy") or {}).get("restart_policy"):
-            condition = deployed.get("condition", "any")
-            kind, count = {"any": "always", "none": "no"}.get(condition, condition), deployed.get("max_attempts")
+        kind, count = project.read_policy(services.get(project.read_label(each, "service"), {}))
         if kind != "no" and not project.is_one_off(each):
-            policy = {"Name": kind, "MaximumRetryCount": int(count or 0) if kind == "on-failure" else 0}
+            policy = {"Name": kind, "MaximumRetryCount": count}
             docker.call("POST", f"/containers/{each['Id']}/update", {"RestartPolicy": policy})

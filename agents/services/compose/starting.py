@@ -1,8 +1,8 @@
 """Starts a project with the images of its record: `python -m agents.services.compose.starting PROJECT`.
 
 Theory of operation. The cluster never changes an image: only a person's `docker compose up` does. So a start pulls and
-builds nothing, and fails if an image of the record cannot be had. It also fails if a named volume has stayed on
-another node.
+builds nothing, and fails if an image of the record cannot be had. It also fails if a volume or a written folder
+has stayed on another node.
 
 Compose finds images by their names. So each name is given to the recorded image, and a later `up` by hand finds the
 same one. If the name was on a newer image, as after a pull, that image gets it back afterwards. Where a name cannot be
@@ -28,7 +28,7 @@ from agents.common.linux import durable
 from agents.common.secrecy import covered
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, images, project, record
+from agents.services.compose import docker, facts, images, logs, places, project, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
@@ -36,6 +36,7 @@ from agents.services.compose.record import Record
 MARGIN_S: Final = 20
 """A start gives up so long before systemd would, so that it can say why."""
 LOOK_S: Final = 1
+KEPT_LINES: Final = 60
 
 
 def locate_adoption(name: str) -> Path:
@@ -49,13 +50,13 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S
     if (found := record.note_containers(name, settings.node)) is None:
         raise StepError(f"{facts.HOME / name} has no record of the images, so the data of {name} are not here")
     config = found.invocation.resolve()
-    if not (services := sorted(found.images.keys() & config["services"].keys())):
+    if not (services := project.choose_started(config, found.images, found.chosen)):
         raise StepError(f"the files of {name} have none of the services that have run")
     root, volumes = docker.call("GET", "/info")["DockerRootDir"], project.list_own_volumes(config, services)
     found = replace(found, images={each: found.images[each] for each in services})
     _need_images(found, exchange)
     if found.node != settings.node:
-        _need_volumes(found, [project.locate_volume(root, each) for each in volumes.values()])
+        _need_folders(found, config, root)
         docker.remove_ended(name)  # Their layers and anonymous volumes are from this node's last turn.
     _register_volumes(name, root, volumes)
     record.change(name, lambda old: replace(old, node=settings.node, images={**found.images, **_updated(old, found)}))
@@ -87,12 +88,14 @@ def _need_images(found: Record, exchange: Exchange) -> None:
         raise StepError(f"the data have last run with the image {named}, which is missing ({why}). {_advise(found)}")
 
 
-def _need_volumes(found: Record, folders: Sequence[str]) -> None:
-    """Raise StepError unless these folders are on the file system of the record."""
-    device = (facts.HOME / found.invocation.name).stat().st_dev
-    for each in map(Path, folders):
+def _need_folders(found: Record, config: Json, root: str) -> None:
+    """Raise StepError unless all that the services write is on the file system of the record."""
+    device, own = (facts.HOME / found.invocation.name).stat().st_dev, os.path.realpath(found.invocation.folder)
+    site = project.Site(own, root, "", places.look_at)
+    for each in map(Path, set(project.survey(config, list(found.images), (), (), site).folders) - {own}):
         if not each.exists() or each.stat().st_dev != device:
-            raise StepError(f"the volume {each.parent.name} has its data only on {found.node}. {_advise(found)}")
+            what = f"the volume {each.parent.name}" if each.is_relative_to(root) else str(each)
+            raise StepError(f"{what} has its data only on {found.node}. {_advise(found)}")
 
 
 def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:
@@ -179,6 +182,8 @@ def main(name: str) -> None:
     try:
         start(settings := Settings.load(name), Exchange(settings))
     except FAILURES as error:
+        # A spare removes ended containers, and their logs with them. The journal keeps these lines.
+        sys.stderr.writelines(f"{each}\n" for each in logs.read(name, KEPT_LINES))
         raise SystemExit(covered(str(error))) from None
 
 

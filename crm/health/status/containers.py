@@ -23,4 +23,6 @@ def read(state: ClusterState, results: Results) -> Iterator[ContainerStatus]:
 
 
 def describe(containers: Sequence[ContainerStatus]) -> Iterator[str]:
-    return (f"{each.service}: {each.name} on {each.node} {each.state}" for each in containers)
+    for each in containers:
+        yield f"{each.service}: {each.name} on {each.node} {each.state}"
+        yield from (f"    {printable(line)}" for line in each.log)

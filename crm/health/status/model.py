@@ -195,6 +195,8 @@ class ContainerStatus:
     node: str
     name: str
     state: str
+    log: tuple[str, ...] = ()
+    """Its last lines. Only `crm status --full` asks for them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -111,7 +111,8 @@ def render(status: ClusterStatus, style: Style) -> list[Text]:
         _section("Moves and bans", (line for ban in status.bans if not ban.expired for line in _ban(ban, style)))
     )
     lines.extend(_section("Replication", _replication(status, style)))
-    lines.extend(_section("Containers", (Text(f"  {each}") for each in containers.describe(status.containers))))
+    title = "Containers" if style.full else "Containers (crm status --full has their logs)"
+    lines.extend(_section(title, (Text(f"  {each}") for each in containers.describe(status.containers))))
     lines.extend(_section("Spares (crm drill RESOURCE tries them)", _spares(status, style)))
     lines.extend(_section("Failures", _failures(status, style)))
     lines.extend(_section("Fencing", _fencing(status, style)))

@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
@@ -28,8 +29,8 @@ SETTLE_S: Final = 0.1
 """Seconds to wait after an event. Events come in bursts, and one picture is enough for a burst."""
 
 
-def get(session: Session) -> ClusterStatus:
-    """Return the current status."""
+def get(session: Session, *, full: bool = False) -> ClusterStatus:
+    """Return the current status. `full`: with the logs of its containers."""
     overview: Mapping[str, Any] | None = session.overview() if isinstance(session, LiveSession) else None
     cib = session.query_cib()
     now = int(time.time())
@@ -37,7 +38,18 @@ def get(session: Session) -> ClusterStatus:
         # The times in a file refer to the moment when it was written.
         recorded = cib.get("execution-date", "")
         now = int(recorded) if recorded.isdigit() else now
-    return read(cib, overview, now)
+    status = read(cib, overview, now)
+    return _add_logs(session, status) if full else status
+
+
+def _add_logs(session: Session, status: ClusterStatus) -> ClusterStatus:
+    from crm.admin.verbs import container_logs
+
+    names = [each.name for each in status.containers]
+    places = {(each.service, each.node) for each in status.containers}
+    logs = {place: container_logs.read(session.target, *place, names) for place in places}
+    logged = (replace(each, log=logs[each.service, each.node][each.name]) for each in status.containers)
+    return replace(status, containers=tuple(logged))
 
 
 def style_for(console: Console, *, full: bool = False) -> Style:
@@ -56,7 +68,7 @@ def make_console() -> Console:
 
 def once(session: Session, *, full: bool = False) -> ClusterStatus:
     """Print the status once, and return it."""
-    status = get(session)
+    status = get(session, full=full)
     console = make_console()
     for line in render(status, style_for(console, full=full)):
         console.print(line)
@@ -84,7 +96,7 @@ def watch(session: Session, *, full: bool = False) -> None:
     with Live(console=console, screen=console.is_terminal, auto_refresh=False, transient=False) as live:
         while True:
             try:
-                lines = render(get(session), style_for(console, full=full))
+                lines = render(get(session, full=full), style_for(console, full=full))
             except (ApiError, ShellError) as error:
                 # The daemon may be restarting. The screen shows the error until it answers.
                 lines = [Text(str(error), "red")]

@@ -276,7 +276,7 @@ class _Procedure:
         is_client = any(each.is_a_clients for each in asked)
         visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered, ttl_s=names.ttl_s(seen))
         units = (unit_name(each.type) for each in self._subject.leaves(self._look(node)))
-        visit = replace(visit, containers=compose.describe_containers(self._target, node, units))
+        visit = replace(visit, containers=compose.describe_containers(self._target, node, self._name, units))
         return replace(visit, passed=proof.passed, untested=untested, is_asked=is_client or bool(proof.passed))
 
     def _look(self, node: str = "") -> ClusterState:

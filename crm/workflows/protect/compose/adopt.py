@@ -80,7 +80,7 @@ class Project:
     def report(self, target: Target, service: str) -> Report:
         where = places(find(state_of(target), service))
         return Report(
-            nodes.describe_containers(target, where[0].node, [self.unit]) if where else (),
+            nodes.describe_containers(target, where[0].node, service, [self.unit]) if where else (),
             remaining=tuple(f"{each}." for each in self.host.survey.limits),
         )
 
@@ -238,4 +238,7 @@ def _check_drbd(target: Target, name: str, pair: Sequence[str]) -> Iterator[str]
     found = {node: disks.inspect(target, node, volumes.Order(name)).problems for node in pair}
     yield from (f"{node}: {each}" for node, problems in found.items() for each in problems)
     if any(found.values()):
-        yield "--compose needs DRBD. For a unit of your own with mirrored folders, see:  crm help guide/other-managers"
+        yield (
+            "--compose needs DRBD, because a mirror could start newer data with an older image after a crash; "
+            "to get DRBD, or to do without it, see:  crm help recipes/compose"
+        )

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from agents.services.compose.facts import Host, Order, find_project
+from crm.admin.verbs import container_logs
 from crm.workflows.protect.nodes import call
 
 if TYPE_CHECKING:
@@ -16,10 +17,13 @@ def inspect(target: Target, node: str, order: Order) -> Host:
     return Host.of(call(target, "compose.inspect", node, step="inspect", order=order.text()))
 
 
-def describe_containers(target: Target, node: str, units: Iterable[str]) -> tuple[str, ...]:
-    """Return a sentence about each container of those units that run a project."""
+def describe_containers(target: Target, node: str, service: str, units: Iterable[str]) -> tuple[str, ...]:
+    """Return the state and the last logged line of each container of those units that run a project."""
     found = (inspect(target, node, Order(project)).containers for project in map(find_project, units) if project)
-    return tuple(f"{name} {state}." for each in found for name, state in each.items())
+    states = {name: state for each in found for name, state in each.items()}
+    logs = container_logs.read(target, service, node, states) if states else {}
+    ends = {name: f" Its log ends with: {lines[-1]}" for name, lines in logs.items() if lines}
+    return tuple(f"{name} {state}.{ends.get(name, '')}" for name, state in states.items())
 
 
 def change(target: Target, node: str, step: str, order: Order) -> None:

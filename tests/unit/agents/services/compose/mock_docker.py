@@ -110,6 +110,10 @@ class MockDocker:
         if rest == "load":
             self.images |= set(re.findall(r"^archive of (sha256:\w{64})$", body.decode()))
             return b"{}\n"
+        if method == "DELETE" and rest.startswith("sha256:"):
+            self.names = {name: image for name, image in self.names.items() if image != rest}
+            self.images.discard(rest)
+            return {}
         if method == "DELETE":
             if (image := self.names.pop(rest)) not in self.names.values():
                 self.images.remove(image)

@@ -42,6 +42,8 @@ def engine(tmp_path, monkeypatch):
     (tmp_path / "home/shop").mkdir(parents=True)
     monkeypatch.setattr(docker, "RUN", tmp_path)
     monkeypatch.setattr(docker, "run_compose", made.compose)
+    made.flushes = []
+    monkeypatch.setattr(docker, "run", lambda *words: made.flushes.append((words[0], set(made.images))))
     monkeypatch.setattr(facts, "RUN", tmp_path / "run")
     monkeypatch.setattr(facts, "HOME", tmp_path / "home")
     yield made
@@ -168,6 +170,32 @@ def test_a_volume_that_has_stayed_on_the_other_node_is_not_made_anew(engine):
     assert not engine.started and not engine.volumes
 
 
+def test_nor_is_a_folder_that_an_update_has_added_outside_the_volume(engine):
+    engine.config["services"]["web"]["volumes"] = [{"type": "bind", "source": "/srv/absent/scans", "target": "/in"}]
+    arrive(1)
+    with pytest.raises(StepError, match="/srv/absent/scans has its data only on n1"):
+        starting.start(HERE, Peer(engine, 1))
+    assert not engine.started
+
+
+def test_a_job_of_a_profile_that_a_person_has_run_is_not_repeated(engine):
+    later = {"restore": {}, "cache": {"restart": "always", "depends_on": {"warm": {}}}, "warm": {}, "worker": {}}
+    engine.config["services"] |= {name: {"image": "shop", "profiles": ["more"], **each} for name, each in later.items()}
+    arrive(1, **{name: ["shop", image_id(1)] for name in later})
+    record.change("shop", lambda old: replace(old, chosen=["web", "worker"]))
+    starting.start(HERE, Peer(engine, 1))
+    assert [name for name, _ in engine.started] == ["cache", "warm", "web", "worker"]
+
+
+def test_a_failed_start_leaves_the_logs_in_the_journal(engine, capsys):
+    HERE.save()
+    engine.create("web", "shop")
+    engine.log = struct.pack("!4xI", 8) + b"no room\n"
+    with pytest.raises(SystemExit, match="no record"):
+        starting.main("shop")
+    assert capsys.readouterr().err == "shop-web-1 | no room\n"
+
+
 def test_a_volume_keeps_its_mode_also_if_its_first_start_breaks_off(engine):
     (folder := with_volume(engine)).mkdir(0o700, parents=True)
     engine.breaks_after_volume = True
@@ -255,6 +283,31 @@ def test_a_copy_is_bounded_and_has_the_right_id(engine, monkeypatch, tmp_path, s
     failed = Exchange(Settings("shop", "", "n2", ["n1"], 1, str(resolved))).fetch({image_id(1): "shop"})
     assert why in failed[image_id(1)] if why else not failed
     assert (image_id(1) in engine.images) is not bool(why)
+    assert engine.flushes == [("sync", engine.images)]
+    assert bool(images.list_missing({image_id(1): "shop"})) is bool(why)
+
+
+def test_an_image_whose_copy_a_power_cut_has_ended_does_not_start(engine, tmp_path):
+    engine.pull("shop", 1)
+    (facts.HOME / f"{1:064x}.loading").touch()
+    arrive(1)
+    (resolved := tmp_path / "resolved.json").write_text('{"nodes": []}')
+    with pytest.raises(StepError, match="which is missing"):
+        starting.start(HERE, Exchange(replace(HERE, resolved=str(resolved))))
+    assert not engine.started and not engine.images
+    engine.pull("shop", 1)
+    starting.start(HERE, Peer(engine))
+    assert engine.started == [("web", 1)]
+
+
+def test_the_active_node_flushes_each_new_image_once(engine):
+    arrive(1, node="n2")
+    keeper = Keeper(HERE, Peer(engine))
+    for now_s, version in enumerate((1, 1, 2)):
+        engine.pull("shop", version)
+        engine.create("web", "shop")
+        keeper.do_round(now_s)
+    assert len(engine.flushes) == 2
 
 
 def test_a_node_gives_only_the_images_of_the_project(engine):

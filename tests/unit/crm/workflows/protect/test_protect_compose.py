@@ -33,6 +33,11 @@ class Cluster(model.Cluster):
         self.answers = {"n1": Host(), "n2": RUNNING}
         super().__init__(monkeypatch)
 
+    def call(self, method, /, **params):
+        if method == "resource.journal":
+            return {"lines": ["systemd: Started", "shop-web-1 | starting", "shop-web-1 | a | b", "other | line"]}
+        return super().call(method, **params)
+
     def read(self, method, params):
         node = params.get("node")
         if method == "compose.inspect":
@@ -73,7 +78,7 @@ def test_a_project_goes_onto_a_volume_and_comes_back(monkeypatch, capsys):
     assert crm(PROTECT) == 0
     model.assert_serves(cluster)
     assert {*resources.of_service(cluster.cib, "shop").folders} == {"/srv/shop", ROWS, "/var/lib/vigil-compose/shop"}
-    assert "shop-web-1 runs, and is healthy." in capsys.readouterr().out
+    assert "shop-web-1 runs, and is healthy. Its log ends with: a | b" in capsys.readouterr().out
     assert crm(PROTECT) == 0 == crm(UNPROTECT)
     assert_plain(cluster)
 
