@@ -8,6 +8,7 @@ these folders has the record of the images that have last run on the data. A sta
     places    looks at this machine's paths for that judgement
     docker    asks the engine, and runs Compose
     record    the images that belong to the data
+    mirrored  which node's record counts, if the mirror takes the place of DRBD
     starting  the unit's start
     images    copies images between the nodes
     keeper    keeps the record, and the images of a spare, up to date

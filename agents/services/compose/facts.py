@@ -52,6 +52,7 @@ class Order:
     paths: Sequence[str] = ()
     volumes: Sequence[str] = ()
     networks: Sequence[str] = ()
+    is_mirrored: bool = False
 
     def __post_init__(self) -> None:
         if not (NAME.fullmatch(self.name) if self.name else self.folder):
@@ -109,6 +110,8 @@ class Host:
     listens: Sequence[tuple[str, int]] = ()
     stop_s: int = LEAST_STOP_S
     files: Sequence[str] = ()
+    users: Mapping[str, int] = field(default_factory=dict)
+    groups: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Host:

@@ -2,8 +2,8 @@
 
 Theory of operation. A spare asks, so no node can write to another one. The node with the record tells the ids, and
 gives only those images. Docker computes the id of what it loads, so an image with the right id is whole. But a power
-cut soon after the load leaves that id with empty files. So a mark stands for each copy until it is flushed, and an image
-with a mark counts as missing.
+cut soon after the load leaves that id with empty files. So a mark stands for each copy until it is flushed, and an
+image with a mark counts as missing.
 
 A copy gets a name of its own, so that it does not count as dangling. The names that people use change only at a start.
 """

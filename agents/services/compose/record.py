@@ -9,6 +9,7 @@ record lists those as seen. If another node has had the project last, a containe
 node's boot and than its last look without the data. That leaves out a second copy, and what a power cut has left.
 
 Only the node with the data has the file. A change holds its folder open, so it cannot land beside an unmounted volume.
+The copy that a mirror gives to the spare counts as absent.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from typing import Final
 from agents.common.formats.step_values import known
 from agents.common.linux import durable
 from agents.runner.containers.engine import Container
-from agents.services.compose import docker, facts
+from agents.services.compose import docker, facts, mirrored
 from agents.services.compose.docker import Invocation
 from agents.services.compose.project import Json, is_one_off, read_label
 
@@ -75,6 +76,11 @@ def _created_s(container: Json) -> float:
 
 
 def read(project: str) -> Record | None:
+    return None if mirrored.is_spare(project) else read_copy(project)
+
+
+def read_copy(project: str) -> Record | None:
+    """Return this node's record, even if it is only a spare's copy."""
     return _read(facts.HOME / project / FILE)
 
 
@@ -88,6 +94,8 @@ def _read(file: Path) -> Record | None:
 
 def change(project: str, edit: Callable[[Record], Record], first: Record | None = None) -> Record | None:
     """Change the record, and return it; None if this node has none. `first`: what stands for a missing one."""
+    if first is None and mirrored.is_spare(project):
+        return None
     try:
         folder = os.open(facts.HOME / project, os.O_RDONLY | os.O_DIRECTORY)
     except FileNotFoundError:
@@ -98,7 +106,8 @@ def change(project: str, edit: Callable[[Record], Record], first: Record | None 
         if (base := (before := _read(file)) or first) is None:
             return None
         if (after := edit(base)) != before:
-            durable.write_atomically(file, json.dumps(asdict(after)).encode(), recycle=True)
+            # The mirror would take a file that is rewritten in place for a database.
+            durable.write_atomically(file, json.dumps(asdict(after)).encode(), recycle=not mirrored.is_used(project))
         return after
     finally:
         os.close(folder)

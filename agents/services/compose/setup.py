@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import grp
 import json
 import os
+import pwd
 import shutil
 import sys
 import time
@@ -18,7 +20,7 @@ from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
-from agents.services.compose import checks, docker, facts, images, keeper, places, project, record, starting
+from agents.services.compose import checks, docker, facts, images, keeper, mirrored, places, project, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.facts import Host, Order
 from agents.services.compose.images import FAILURES, Exchange, Settings
@@ -81,6 +83,8 @@ def _inspect(order: Order) -> Host:
     engine = {"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]}
     name = order.name or _find_name(order.folder)
     host = Host("", engine, name, free_ports=list(filter(_is_free, facts.PORTS)), lacks=list(_list_lacks(order)))
+    users, groups = {each.pw_name: each.pw_uid for each in pwd.getpwall()}, grp.getgrall()
+    host = replace(host, users=users, groups={each.gr_name: each.gr_gid for each in groups})
     if not name:
         docker.run_compose("version")
         return host
@@ -183,7 +187,12 @@ def install(order: Order, resolved: str) -> None:
     Settings(name, order.folder, node, [each for each in order.nodes if each != node], order.port, resolved).save()
     if node == order.home:
         _write_record(name, node)
-    elif not os.path.ismount(facts.HOME / name):  # A set-up that was given up may have begun here.
+    if order.is_mirrored:
+        durable.write(mirrored.locate_mark(name), "")
+    else:
+        durable.delete(mirrored.locate_mark(name))
+    if node != order.home and not (order.is_mirrored or os.path.ismount(facts.HOME / name)):
+        # A set-up that was given up may have begun here.
         (facts.HOME / name / record.FILE).unlink(missing_ok=True)
     values = {"name": name, "python": sys.executable, "docker": shutil.which("docker")}
     durable.write(file, _HEAD + _UNIT.format(**values, start_s=facts.START_S, stop_s=order.stop_s))
@@ -237,7 +246,7 @@ def adopt(order: Order) -> None:
 
 
 def remove(order: Order) -> None:
-    """Leave a plain project on the node with the record, and nothing that could start on another one."""
+    """Leave a plain project, unless `home` names another node. Then leave no container that could start."""
     name, folder = order.name, facts.HOME / order.name
     if not Settings.locate(name).exists():  # It goes last.
         return
@@ -245,16 +254,17 @@ def remove(order: Order) -> None:
         raise StepError(f"{name} is still on its volume")
     _remove_unit(facts.name_keeper(name))
     boot_guard.release(facts.name_keeper(name))
-    if found := record.read(name):
-        _restore_policies(found)
-    elif order.home:
+    if order.home not in ("", Settings.load(name).node):
         docker.remove_ended(name)
+    elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
+        _restore_policies(found)
     _remove_unit(facts.name_unit(name))
     boot_guard.release(facts.name_unit(name))
     with suppress(*FAILURES):
         images.keep_only(name, {})
     run("rm", "-rf", "--one-file-system", "--", folder, *facts.HOME.glob(f"{name}.before-vigil.*"))
-    checks.locate_report(name).unlink(missing_ok=True)
+    for each in (checks.locate_report(name), mirrored.locate_mark(name)):
+        each.unlink(missing_ok=True)
     run("sync", "--file-system", UNITS)
     durable.delete(Settings.locate(name))
 
@@ -270,8 +280,9 @@ def _remove_unit(unit: str) -> None:
 
 
 def _restore_policies(found: Record) -> None:
-    services = found.invocation.resolve()["services"]
-    for each in docker.describe(docker.list_containers(found.invocation.name)):
+    containers = docker.describe(docker.list_containers(found.invocation.name))
+    services = found.invocation.resolve()["services"] if containers else {}
+    for each in containers:
         kind, count = project.read_policy(services.get(project.read_label(each, "service"), {}))
         if kind != "no" and not project.is_one_off(each):
             policy = {"Name": kind, "MaximumRetryCount": count}

@@ -28,7 +28,7 @@ from agents.common.linux import durable
 from agents.common.secrecy import covered
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, images, logs, places, project, record
+from agents.services.compose import docker, facts, images, logs, mirrored, places, project, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
@@ -47,6 +47,8 @@ def locate_adoption(name: str) -> Path:
 def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S - MARGIN_S) -> None:
     """Return when the project's health checks pass. Raise StepError."""
     name, end_s = settings.name, time.monotonic() + limit_s
+    if mirrored.is_used(name) and not mirrored.is_source_of(facts.HOME / name):
+        raise StepError(f"{settings.node} is not the source of the mirror, so its data of {name} may be old")
     if (found := record.note_containers(name, settings.node)) is None:
         raise StepError(f"{facts.HOME / name} has no record of the images, so the data of {name} are not here")
     config = found.invocation.resolve()
@@ -89,13 +91,21 @@ def _need_images(found: Record, exchange: Exchange) -> None:
 
 
 def _need_folders(found: Record, config: Json, root: str) -> None:
-    """Raise StepError unless all that the services write is on the file system of the record."""
-    device, own = (facts.HOME / found.invocation.name).stat().st_dev, os.path.realpath(found.invocation.folder)
+    """Raise StepError unless all that the services write has come with the record."""
+    name, own = found.invocation.name, os.path.realpath(found.invocation.folder)
     site = project.Site(own, root, "", places.look_at)
     for each in map(Path, set(project.survey(config, list(found.images), (), (), site).folders) - {own}):
-        if not each.exists() or each.stat().st_dev != device:
+        if not _has_followed(name, each):
             what = f"the volume {each.parent.name}" if each.is_relative_to(root) else str(each)
             raise StepError(f"{what} has its data only on {found.node}. {_advise(found)}")
+
+
+def _has_followed(name: str, folder: Path) -> bool:
+    if not folder.exists():
+        return False
+    if mirrored.is_used(name):
+        return mirrored.is_source_of(folder)
+    return folder.stat().st_dev == (facts.HOME / name).stat().st_dev
 
 
 def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:

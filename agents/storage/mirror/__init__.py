@@ -24,5 +24,6 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `agent` | the parameters and the OCF actions |
 | `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |
 | `host`, `decision_log` | the keeper's threads, and the reasons in its log |
+| `promoted` | tells other programs of which folders this node is the source |
 | `inventory` | what `crm protect` asks a node |
 """

@@ -82,7 +82,7 @@ class Folders(Actions):
             with suppress(AgentFailure):
                 self._ask("stop")
         Daemon(self).stop(signal.SIGKILL)
-        for name in ("verdict", "promoted"):
+        for name in ("verdict", "promoted", "roots"):
             self.file(name).unlink(missing_ok=True)
         self._rest()
 

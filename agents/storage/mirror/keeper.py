@@ -26,7 +26,7 @@ from agents.keeper.cluster import NotNow
 from agents.keeper.loop import BUSY_S, CALM_S, Loop, listen
 from agents.keeper.rules import NEVER, PRIMARY_SCORE, RESERVE_SCORE
 from agents.sdk import AgentFailure, State
-from agents.storage.mirror import decision_log, failed_files, rules, trash, tree
+from agents.storage.mirror import decision_log, failed_files, promoted, rules, trash, tree
 from agents.storage.mirror.agent import Folders
 from agents.storage.mirror.cluster import Members, Sight
 from agents.storage.mirror.host import MirrorHost
@@ -515,5 +515,6 @@ def main() -> None:
     given.keep_values()
     clock = Clock()
     members = Members(given, clock=clock)
+    promoted.note_roots(given.file(promoted.ROOTS), given.scope.roots)
     requests = listen(given)
     Keeper(given, members, MirrorHost(given, members, clock), clock).run(requests)

@@ -39,5 +39,8 @@ def project(source: Source) -> Form:
         *volumes.ROOM,
         *needs.fields(source),
     )
-    text = "Its folder and its volumes move onto DRBD, and it stops for a moment. The plan names what cannot follow."
+    text = (
+        "Its folder and its volumes move onto DRBD, and it stops for a moment. Without DRBD, the plan offers the "
+        "mirror. It also names what cannot follow."
+    )
     return Form("Protect a Compose project", text, (Section("", first, more),), write, True)

@@ -2,6 +2,7 @@
 
 request  what the user asks for
 nodes    lets the nodes run the steps of `agents.services.compose`
+mirror   offers the mirror to nodes without DRBD
 adopt    plans `crm protect`
 release  plans `crm unprotect`, for any service
 """

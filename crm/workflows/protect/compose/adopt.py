@@ -3,9 +3,9 @@
 Theory of operation. The order is:
 
 1. Both nodes get the project's unit, which is not enabled, and its keeper. The active node notes the images.
-2. The spare fetches the images.
-3. The unit becomes active where the project runs. No container changes.
-4. The unit and the project's folders go through `crm.workflows.protect.data.adopt`.
+2. The unit becomes active where the project runs. No container changes.
+3. The spare fetches the images.
+4. The unit and the project's folders go through `crm.workflows.protect.data.adopt`, onto a volume or into the mirror.
 
 The plan of the last step is made before the first one, from what the nodes will answer then. Until the cluster has the
 unit, an error gives the plain project back. After a power cut, the record says which node has the project.
@@ -27,11 +27,13 @@ from crm.api.node_names import spelled
 from crm.forecast.review.self_starting import units_of
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect.compose import nodes
+from crm.workflows.protect.compose import mirror, nodes
 from crm.workflows.protect.data import adopt as data
-from crm.workflows.protect.data import nodes as disks
+from crm.workflows.protect.data.request import DataRequest
+from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.service import allowed, services
 from crm.workflows.protect.work import refusal
+from crm.workflows.wizards.recipes import WizardError
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -43,11 +45,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Project:
-    """All that was decided. `host`: the answer of the node with the project. `is_new`: the cluster lacks its unit."""
+    """All that was decided. `host`: the answer of the node with the project. `is_new`: the cluster lacks its unit.
+
+    `lacks`: why the nodes cannot have a volume, if this command begins the mirror.
+    """
 
     order: Order
     host: Host
     is_new: bool
+    lacks: Sequence[str] = ()
 
     @property
     def unit(self) -> str:
@@ -55,7 +61,7 @@ class Project:
 
     @property
     def record_folder(self) -> str:
-        return f"{volumes.COMPOSE_HOME}/{self.order.name}"
+        return _locate_record(self.order.name)
 
     @property
     def spares(self) -> list[str]:
@@ -72,10 +78,10 @@ class Project:
         home = self.order.home
         for node in (home, *self.spares):
             yield self._installing(node)
-        for node in self.spares:
-            yield self._step(f"Copy the images to {node}.", node, "fetch")
         if self.is_new and self.host.running:
             yield self._step(f"Let {self.unit} stand for the containers on {home}.", home, "adopt")
+        for node in self.spares:
+            yield self._step(f"Copy the images to {node}.", node, "fetch")
 
     def report(self, target: Target, service: str) -> Report:
         where = places(find(state_of(target), service))
@@ -110,9 +116,11 @@ class _Prepared:
 
     def call(self, method: str, /, **params: Any) -> Any:
         answer, project = self._target.call(method, **params), self._project
-        if params.get("step") != "inspect" or not project.is_new:
+        if not project.is_new or params.get("step", "inspect") != "inspect":
             return answer
-        is_home = params["node"] == project.order.home
+        is_home = params.get("node") == project.order.home
+        if method == "folders.inspect" and is_home and project.record_folder in answer["contents"]:
+            answer["contents"][project.record_folder]["exists"] = True
         if method == "application.inspect" and project.unit in answer["units"]:
             answer["units"][project.unit] = asdict(self._foresee(answer["units"][project.unit], is_home=is_home))
         if method == "volume.inspect" and is_home and project.record_folder in answer["folders"]:
@@ -149,9 +157,7 @@ def plan(target: Target, configuration: Configuration, wish: ComposeRequest) -> 
         name = f"compose-{project.order.name}" if project.order.name[0].isdigit() else project.order.name
     if not known and any(each.name == name for each in services(configuration.base)):
         raise refusal(name, [f"the cluster has a resource {name} already; expected another --name"])
-    stored = wish.with_folders([*project.host.survey.folders, project.record_folder], project.order.home)
-    service = replace(wish.service, units=(project.unit,), name=name)
-    base = data.plan(_Prepared(target, project), configuration, service, stored)
+    base = _plan_service(target, configuration, project, wish, name)
 
     def prove(run: Run) -> Report:
         return (base.proof(run) if base.proof else Report(())).followed_by(project.report(run.target, base.name))
@@ -161,10 +167,35 @@ def plan(target: Target, configuration: Configuration, wish: ComposeRequest) -> 
         base,
         line=wish.line,
         steps=(*project.steps(), *base.steps),
-        questions=(*limits, *base.questions),
+        facts=tuple(f"A volume would lose no flushed write, but {each}" for each in project.lacks),
+        questions=(*limits, *([mirror.COST] if project.lacks else []), *base.questions),
         actions=(*project.actions(), *base.actions),
         proof=prove,
     )
+
+
+def _plan_service(
+    target: Target, configuration: Configuration, project: Project, wish: ComposeRequest, name: str
+) -> Work:
+    stored = wish.with_folders([*project.host.survey.folders, project.record_folder], project.order.home)
+    service, prepared = replace(wish.service, units=(project.unit,), name=name), _Prepared(target, project)
+    if not project.order.is_mirrored:
+        return data.plan(prepared, configuration, service, stored)
+    files = FolderRequest.of(stored.folders, source=stored.source if project.is_new else "")
+    try:
+        return data.plan(
+            prepared, configuration, replace(service, folders=replace(files, lacks_volume=True)), DataRequest()
+        )
+    except WizardError as error:
+        if not project.lacks:
+            raise
+        raise refusal(
+            name, (*project.lacks, mirror.BETTER, *(f"for the mirror, {each}" for each in error.problems))
+        ) from None
+
+
+def _locate_record(name: str) -> str:
+    return f"{volumes.COMPOSE_HOME}/{name}"
 
 
 def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> Project:
@@ -179,20 +210,29 @@ def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> Project:
     pair = pair or (allowed(cib, known.name, members) if known else list(members))
     if problems := list(_check_pair(pair, home, online)):
         raise refusal(host.name, problems)
-    port = _check_spare(target, home, host, pair, is_new=known is None)
-    return Project(Order(host.name, wish.folder, "", home, pair, port, host.stop_s), host, is_new=known is None)
+    has_mirror = mirror.has(cib, _locate_record(host.name))
+    lacks = [] if known or has_mirror else mirror.list_lacks(target, host.name, pair)
+    if wish.asks_for_volume and (lacks or has_mirror):
+        why = lacks or [
+            f"it is mirrored; to give it a volume, first:  crm unprotect {known.name if known else host.name}"
+        ]
+        raise refusal(host.name, (*why, "--data, --data-size and --data-device need a volume"))
+    order = Order(host.name, wish.folder, "", home, pair, 0, host.stop_s, is_mirrored=has_mirror or bool(lacks))
+    return Project(replace(order, port=_check_spare(target, order, host, lacks)), host, known is None, lacks)
 
 
-def _check_spare(target: Target, home: str, host: Host, pair: Sequence[str], *, is_new: bool) -> int:
+def _check_spare(target: Target, order: Order, host: Host, lacks: Sequence[str]) -> int:
     """Return the port for the keepers. Raise WizardError if the project cannot follow."""
-    survey, node = host.survey, next(each for each in pair if each != home)
+    survey, home, node = host.survey, order.home, next(each for each in order.nodes if each != order.home)
     needs = Order(host.name, paths=survey.paths, volumes=survey.volumes, networks=survey.networks)
     spare = nodes.inspect(target, node, needs)
     port = host.port or spare.port or max({*host.free_ports} & {*spare.free_ports}, default=0)
     problems = [*survey.problems, *_compare(node, spare, home, host)]
     if not (port or spare.problem):
         problems.append(f"no TCP port from {min(facts.PORTS)} to {max(facts.PORTS)} is free on both nodes")
-    problems += _check_drbd(target, host.name, pair) if is_new else ()
+    if order.is_mirrored and not problems:
+        problems += mirror.check_owners(target, survey.folders, home, {home: host, node: spare})
+        problems += (*lacks, mirror.BETTER) if problems and lacks else ()
     if problems:
         raise refusal(host.name, (*problems, *(f"also note that {each}" for each in survey.limits)))
     return port
@@ -232,13 +272,3 @@ def _compare(node: str, spare: Host, home: str, host: Host) -> Iterator[str]:
     if spare.running:
         yield f"{node}: it also runs a project {host.name}; stop it there, if the data of {home} count"
     yield from (f"{node}: it lacks {each}, which the project uses and which does not follow" for each in spare.lacks)
-
-
-def _check_drbd(target: Target, name: str, pair: Sequence[str]) -> Iterator[str]:
-    found = {node: disks.inspect(target, node, volumes.Order(name)).problems for node in pair}
-    yield from (f"{node}: {each}" for node, problems in found.items() for each in problems)
-    if any(found.values()):
-        yield (
-            "--compose needs DRBD, because a mirror could start newer data with an older image after a crash; "
-            "to get DRBD, or to do without it, see:  crm help recipes/compose"
-        )

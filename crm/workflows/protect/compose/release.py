@@ -45,7 +45,7 @@ def _add_project(work: Work, target: Target, configuration: Configuration, proje
         return work
 
     def removing(node: str) -> Action:
-        order = Order(project, home="" if node == home else home)
+        order = Order(project, home=home)
         text = f"Remove the units of {project} from {node}."
         return Action(text, lambda run: nodes.change(run.target, node, "remove", order), "")
 

@@ -36,6 +36,10 @@ class ComposeRequest:
         rest = replace(self.service, units=()).line.removeprefix("crm protect")
         return f"{head}{rest} {command_line(replace(self.data, folders=self.data.folders[1:]).words)}".rstrip()
 
+    @property
+    def asks_for_volume(self) -> bool:
+        return bool(self.data.folders[1:] or self.data.size or self.data.devices)
+
     def with_folders(self, found: list[str], home: str) -> DataRequest:
         """Return the wish for the volume. A further folder of the user may contain some that were found."""
         named = list(dict.fromkeys((*found, *self.data.folders[1:])))

@@ -12,11 +12,12 @@ import pytest
 from mock_docker import MockDocker, image_id
 
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, logs, record, starting
+from agents.services.compose import checks, docker, facts, images, logs, mirrored, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.images import Exchange, Settings
 from agents.services.compose.keeper import RETRY_S, Keeper
 from agents.services.compose.record import Record
+from agents.storage.mirror import promoted
 
 HERE = Settings("shop", "/srv/shop", "n2", ["n1"], 5479, "")
 
@@ -176,6 +177,41 @@ def test_nor_is_a_folder_that_an_update_has_added_outside_the_volume(engine):
     with pytest.raises(StepError, match="/srv/absent/scans has its data only on n1"):
         starting.start(HERE, Peer(engine, 1))
     assert not engine.started
+
+
+@pytest.fixture
+def promote(engine, tmp_path, monkeypatch):
+    """Mirror the project. The result makes this node the source of the record, and of further folders."""
+    monkeypatch.setenv("HA_RSCTMP", str(tmp_path))
+    mirrored.locate_mark("shop").touch()
+
+    def run(*folders):
+        promoted.note_roots(tmp_path / "Folders-shop-files.roots", list(map(str, (facts.HOME / "shop", *folders))))
+        (tmp_path / "Folders-shop-files.promoted").touch()
+
+    return run
+
+
+def test_a_mirrors_copy_neither_starts_nor_notes_a_second_copy(engine, promote):
+    engine.pull("shop", 1)
+    arrive(2)
+    engine.create("web", "shop", created_s=time.time() - 1)
+    assert record.note_containers("shop", "n2") is None is record.read("shop")
+    with pytest.raises(StepError, match="n2 is not the source of the mirror"):
+        starting.start(HERE, Peer(engine, 2))
+    promote()
+    starting.start(HERE, Peer(engine, 2))
+    assert engine.started == [("web", 2)]
+
+
+def test_an_old_volume_that_the_mirror_does_not_copy_is_not_used(engine, promote):
+    (folder := with_volume(engine)).mkdir(parents=True)
+    promote()
+    with pytest.raises(StepError, match="the volume shop_rows has its data only on n1"):
+        starting.start(HERE, Peer(engine, 1))
+    promote(folder)
+    starting.start(HERE, Peer(engine, 1))
+    assert engine.started == [("web", 1)]
 
 
 def test_a_job_of_a_profile_that_a_person_has_run_is_not_repeated(engine):

@@ -8,14 +8,17 @@ from test_protect_data import FAULTS, UNPROTECT, _without_machines, crm, with_fa
 
 from agents.services.compose.facts import Host, Order, Survey
 from agents.services.units.facts import Address, Machine, Unit
+from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Configuration
 from crm.api.client import Client
 from crm.console.forms import entries
 from crm.workflows.protect.data import resources
+from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.service import Phase
 
 PROTECT = "--force protect --compose /srv/shop"
 UNIT, ROWS = "compose-project-shop.service", "/var/lib/docker/volumes/shop_rows/_data"
+RECORD = "/var/lib/vigil-compose/shop"
 RUNNING = Host(
     name="shop",
     running=True,
@@ -44,6 +47,9 @@ class Cluster(model.Cluster):
             is_there = node in self.installed
             known = {"has_record": is_there and node == "n2", "port": 5479 * is_there, "free_ports": [5479]}
             return asdict(replace(self.answers[node], **known))
+        if method == "folders.inspect":
+            contents = {each: Content(exists=each != RECORD) for each in params["paths"].splitlines()}
+            return asdict(Stock(contents, **self.stock))
         if method == "application.inspect":
             runs = node in self.where("shop") if self.phase is not None else node == "n2" and self.is_adopted
             unit = Unit(UNIT, running=runs, definition="x") if node in self.installed else Unit(UNIT, ["not installed"])
@@ -77,7 +83,7 @@ def test_a_project_goes_onto_a_volume_and_comes_back(monkeypatch, capsys):
     assert "web has the device /dev/ttyUSB0." in capsys.readouterr().out
     assert crm(PROTECT) == 0
     model.assert_serves(cluster)
-    assert {*resources.of_service(cluster.cib, "shop").folders} == {"/srv/shop", ROWS, "/var/lib/vigil-compose/shop"}
+    assert {*resources.of_service(cluster.cib, "shop").folders} == {"/srv/shop", ROWS, RECORD}
     assert "shop-web-1 runs, and is healthy. Its log ends with: a | b" in capsys.readouterr().out
     assert crm(PROTECT) == 0 == crm(UNPROTECT)
     assert_plain(cluster)
@@ -104,11 +110,40 @@ def test_a_refusal_changes_nothing(monkeypatch, capsys, node, answer, more, word
     assert words in " ".join(capsys.readouterr().err.split())
 
 
-def test_without_drbd_it_is_refused(monkeypatch, capsys):
+def without_drbd(monkeypatch, **stock):
     cluster = Cluster(monkeypatch)
-    cluster.nodes["n1"].host = {"problems": ["it lacks drbdadm"]}
-    assert crm(PROTECT) and not cluster.changes
-    assert "--compose needs DRBD" in capsys.readouterr().err
+    cluster.nodes["n1"].host, cluster.stock = {"problems": ["it lacks drbdadm"]}, stock
+    return cluster
+
+
+def test_without_drbd_the_mirror_is_offered_with_its_costs(monkeypatch):
+    cluster = without_drbd(monkeypatch, stores=["/srv/shop/shop.db"])
+    configuration, typed = Configuration(cluster.cib), entries.Entries("protect-compose", typed={"folder": "/srv/shop"})
+    work = entries.apply(Client("/nonexistent"), configuration, typed)
+    assert {*mirror_of(configuration.root, "shop").listed("paths")} == {"/srv/shop", ROWS, RECORD}
+    assert "n1: it lacks drbdadm" in work.facts[0] and "can damage a database" in " ".join(work.questions)
+    assert "/srv/shop/shop.db is a store" in work.warnings[-1] and work.doubt
+
+
+@pytest.mark.parametrize(
+    ("stock", "more", "words"),
+    [
+        (
+            {"problems": ["PG_VERSION belongs to PostgreSQL"]},
+            "",
+            "for the mirror, n2: PG_VERSION belongs to PostgreSQL",
+        ),
+        ({"owners": ["web:0"]}, "", "the user 999 owns files of the project, and is web on n2 and is mail on n1"),
+        ({"owners": ["998:0"]}, "", "the user 998 owns files of the project, and has no name on n2 and is web on n1"),
+        ({}, "--data-size 1G", "need a volume"),
+    ],
+)
+def test_the_mirror_is_refused_for_what_it_would_damage(monkeypatch, capsys, stock, more, words):
+    cluster = without_drbd(monkeypatch, **stock)
+    cluster.answers = {"n1": Host(users={"web": 998, "mail": 999}), "n2": replace(RUNNING, users={"web": 999})}
+    assert crm(f"{PROTECT} {more}") and not cluster.changes
+    said = " ".join(capsys.readouterr().err.split())
+    assert words in said and "n1: it lacks drbdadm" in said
 
 
 def test_the_form_of_the_console_does_the_same(monkeypatch):
