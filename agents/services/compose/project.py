@@ -22,6 +22,7 @@ from agents.storage.mirror.scope import is_within
 Json = Mapping[str, Any]
 _OF_EACH_NODE: Final = ("/etc/localtime", "/etc/timezone")
 _SOCKETS: Final = ("docker.sock", "podman.sock", "containerd.sock")
+_FOLDER_OF_SOCKETS: Final = "/run"
 
 
 class Kind(Enum):
@@ -155,7 +156,7 @@ class _Findings:
             return
         real, kind = self._site.look(path)
         text = ""
-        if real.rpartition("/")[2] in _SOCKETS:
+        if real.rpartition("/")[2] in _SOCKETS or real == _FOLDER_OF_SOCKETS:
             text = f"{user} has the engine's socket {path}. Containers that it makes there do not follow"
         elif kind is Kind.SHARED:
             text = f"{user} uses {path} on a file system of the network, which each node has to mount"

@@ -14,6 +14,7 @@ from agents.storage.drbd import facts as volumes
 from agents.storage.mirror.scope import Scope
 from crm.workflows.protect.data import nodes as disks
 from crm.workflows.protect.folders import inventory
+from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors
 
 if TYPE_CHECKING:
@@ -40,7 +41,8 @@ def list_lacks(target: Target, name: str, pair: Sequence[str]) -> list[str]:
 
 def check_owners(target: Target, folders: Sequence[str], home: str, hosts: Mapping[str, Host]) -> Iterator[str]:
     """Yield the owners whose files could get another number on the spare, or on their way back."""
-    owners = [each.split(":") for each in inventory.ask(target, [home], Scope(tuple(folders)), home)[home].owners]
+    scope = Scope(FolderRequest.of(folders).added)
+    owners = [each.split(":") for each in inventory.ask(target, [home], scope, home)[home].owners]
     yield from _compare("user", (user for user, _ in owners), home, {node: each.users for node, each in hosts.items()})
     yield from _compare("group", (one for _, one in owners), home, {node: each.groups for node, each in hosts.items()})
 
