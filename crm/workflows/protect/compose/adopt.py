@@ -206,19 +206,29 @@ def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> Project:
     known = next((each for each in services(cib) if facts.name_unit(host.name) in each.units), None)
     if known and not asked.ip and known.addresses:
         host = nodes.inspect(target, home, replace(asked, ip=next(iter(known.addresses))))
-    pair = [spelled(each, list(members)) for each in wish.service.nodes]
-    pair = pair or (allowed(cib, known.name, members) if known else list(members))
+    pair = _choose_pair(cib, wish, known.name if known else "", list(members))
     if problems := list(_check_pair(pair, home, online)):
         raise refusal(host.name, problems)
     has_mirror = mirror.has(cib, _locate_record(host.name))
     lacks = [] if known or has_mirror else mirror.list_lacks(target, host.name, pair)
-    if wish.asks_for_volume and (lacks or has_mirror):
-        why = lacks or [
-            f"it is mirrored; to give it a volume, first:  crm unprotect {known.name if known else host.name}"
-        ]
-        raise refusal(host.name, (*why, "--data, --data-size and --data-device need a volume"))
-    order = Order(host.name, wish.folder, "", home, pair, 0, host.stop_s, is_mirrored=has_mirror or bool(lacks))
+    is_mirrored = has_mirror or bool(lacks)
+    if is_mirrored:
+        _refuse_volume(wish, known.name if known else host.name, lacks)
+    order = Order(host.name, wish.folder, "", home, pair, 0, host.stop_s, is_mirrored=is_mirrored)
     return Project(replace(order, port=_check_spare(target, order, host, lacks)), host, known is None, lacks)
+
+
+def _choose_pair(cib: _Element, wish: ComposeRequest, service: str, members: list[str]) -> list[str]:
+    """`service`: the project's name in the cluster, or ""."""
+    named = [spelled(each, members) for each in wish.service.nodes]
+    return named or (allowed(cib, service, members) if service else members)
+
+
+def _refuse_volume(wish: ComposeRequest, name: str, lacks: Sequence[str]) -> None:
+    """Raise WizardError if the user has typed options of a volume for a project that gets the mirror."""
+    if wish.asks_for_volume:
+        why = lacks or [f"it is mirrored; to give it a volume, first:  crm unprotect {name}"]
+        raise refusal(name, (*why, "--data, --data-size and --data-device need a volume"))
 
 
 def _check_spare(target: Target, order: Order, host: Host, lacks: Sequence[str]) -> int:
