@@ -11,6 +11,7 @@ these folders has the record of the images that have last run on the data. A sta
     mirrored  which node's record counts, if the mirror takes the place of DRBD
     starting  the unit's start
     images    copies images between the nodes
+    outlook   repeats the checks of the set-up while the project runs
     keeper    keeps the record, and the images of a spare, up to date
     setup     inspects a node, and installs and removes the units
     logs      reads the logs of the containers

@@ -25,7 +25,8 @@ from agents.common.formats.step_values import known
 from agents.common.linux import durable
 from agents.keeper.links import hosts_in
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, record
+from agents.services.compose import docker, facts, outlook, record
+from agents.services.compose.facts import Survey
 from agents.storage.mirror.transfer.connection import BROKEN, Caller, Certificates, Link
 
 FAILURES: Final = (*BROKEN, StepError)
@@ -64,6 +65,8 @@ class Settings:
 class Exchange:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
+        self.survey = Survey()
+        """What the node with the data has last told about the project's needs."""
 
     @cached_property
     def certificates(self) -> Certificates:
@@ -76,7 +79,7 @@ class Exchange:
         wanted = found.wanted if (found := record.read(self._settings.name)) else None
         try:
             if image is None:
-                link.send(wanted=wanted)
+                link.send(wanted=wanted, survey=outlook.read(self._settings.name))
             # After a planned move the record is on the node that asks, and this one has kept the image.
             elif image in (wanted or ()) or image in list_kept(self._settings.name).values():
                 _give(link, image)
@@ -89,7 +92,9 @@ class Exchange:
         """Return the images of the node that has the data; None if no other node has them. Raise FAILURES."""
         with self._call() as link:
             link.send()
-            wanted = link.receive()["wanted"]
+            answer = link.receive()
+        if wanted := answer["wanted"]:
+            self.survey = known(Survey, answer["survey"])
         return wanted and {image: str(name) for image, name in wanted.items() if _ID.fullmatch(image)}
 
     def fetch(self, wanted: Mapping[str, str]) -> dict[str, str]:

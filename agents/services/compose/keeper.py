@@ -27,7 +27,7 @@ from agents.common.linux import durable
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, record
+from agents.services.compose import checks, docker, facts, images, outlook, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.storage.mirror.transfer.connection import Server
 
@@ -43,6 +43,7 @@ class Keeper:
         self._wanted: Mapping[str, str] = {}
         self._failed: dict[str, str] = {}
         self._reported: set[str] = set()
+        self._lookout = outlook.Lookout(settings.name)
         self._retry_s = self._probe_s = 0.0
 
     def do_round(self, now_s: float) -> None:
@@ -54,7 +55,9 @@ class Keeper:
                     docker.flush_images()
                 self._wanted = found.wanted
                 self._tell({}, docker.read_states(name))
+                self._lookout.look(found, now_s)
             else:
+                self._lookout.forget()
                 self._be_spare(now_s)
         except FAILURES as error:
             self._tell({"unknown": f"it cannot keep the images of {name} up to date: {error}"})
@@ -99,7 +102,8 @@ class Keeper:
             why = f"whose copy has failed: {self._failed[image]}" if image in self._failed else "which is being copied"
             return f"it lacks the image {images.describe(image, self._wanted[image])}, {why}"
 
-        self._tell({self._wanted[each]: explain(each) for each in missing})
+        obstacles = {each: each for each in outlook.list_obstacles(self._exchange.survey)}
+        self._tell({self._wanted[each]: explain(each) for each in missing} | obstacles)
 
     def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None) -> None:
         file = checks.locate_report(self._settings.name)

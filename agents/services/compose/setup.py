@@ -20,7 +20,19 @@ from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
-from agents.services.compose import checks, docker, facts, images, keeper, mirrored, places, project, record, starting
+from agents.services.compose import (
+    checks,
+    docker,
+    facts,
+    images,
+    keeper,
+    mirrored,
+    outlook,
+    places,
+    project,
+    record,
+    starting,
+)
 from agents.services.compose.docker import Invocation
 from agents.services.compose.facts import Host, Order
 from agents.services.compose.images import FAILURES, Exchange, Settings
@@ -82,7 +94,7 @@ def _inspect(order: Order) -> Host:
         return Host("its Docker has userns-remap, with which this command is not tested")
     engine = {"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]}
     name = order.name or _find_name(order.folder)
-    host = Host("", engine, name, free_ports=list(filter(_is_free, facts.PORTS)), lacks=list(_list_lacks(order)))
+    host = Host("", engine, name, free_ports=list(filter(_is_free, facts.PORTS)), lacks=list(outlook.list_lacks(order)))
     users, groups = {each.pw_name: each.pw_uid for each in pwd.getpwall()}, grp.getgrall()
     host = replace(host, users=users, groups={each.gr_name: each.gr_gid for each in groups})
     if not name:
@@ -171,12 +183,6 @@ def _is_free(port: int) -> bool:
     with suppress(OSError), keeper.listen(port):
         return True
     return False
-
-
-def _list_lacks(order: Order) -> Iterator[str]:
-    yield from (each for each in order.paths if not os.path.lexists(each))
-    yield from (f"the volume {each}" for each in order.volumes if not docker.find(f"/volumes/{each}"))
-    yield from (f"the network {each}" for each in order.networks if not docker.find(f"/networks/{each}"))
 
 
 def install(order: Order, resolved: str) -> None:

@@ -28,7 +28,7 @@ from agents.common.linux import durable
 from agents.common.secrecy import covered
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, images, logs, mirrored, places, project, record
+from agents.services.compose import docker, facts, images, logs, mirrored, outlook, places, project, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
@@ -92,20 +92,9 @@ def _need_images(found: Record, exchange: Exchange) -> None:
 
 def _need_folders(found: Record, config: Json, root: str) -> None:
     """Raise StepError unless all that the services write has come with the record."""
-    name, own = found.invocation.name, os.path.realpath(found.invocation.folder)
-    site = project.Site(own, root, "", places.look_at)
-    for each in map(Path, set(project.survey(config, list(found.images), (), (), site).folders) - {own}):
-        if not _has_followed(name, each):
-            what = f"the volume {each.parent.name}" if each.is_relative_to(root) else str(each)
-            raise StepError(f"{what} has its data only on {found.node}. {_advise(found)}")
-
-
-def _has_followed(name: str, folder: Path) -> bool:
-    if not folder.exists():
-        return False
-    if mirrored.is_used(name):
-        return mirrored.is_source_of(folder)
-    return folder.stat().st_dev == (facts.HOME / name).stat().st_dev
+    site = project.Site(os.path.realpath(found.invocation.folder), root, "", places.look_at)
+    for each in outlook.list_staying(found, project.survey(config, list(found.images), (), (), site).folders, root):
+        raise StepError(f"{each} has its data only on {found.node}. {_advise(found)}")
 
 
 def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:

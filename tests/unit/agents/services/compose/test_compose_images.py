@@ -6,13 +6,14 @@ import struct
 import time
 from contextlib import contextmanager
 from dataclasses import replace
+from ipaddress import ip_interface
 from types import SimpleNamespace
 
 import pytest
 from mock_docker import MockDocker, image_id
 
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, logs, mirrored, record, starting
+from agents.services.compose import checks, docker, facts, images, logs, mirrored, outlook, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.images import Exchange, Settings
 from agents.services.compose.keeper import RETRY_S, Keeper
@@ -27,6 +28,7 @@ class Peer:
 
     def __init__(self, engine, *versions, wanted=None):
         self.engine, self.images, self.wanted, self.fetches = engine, set(map(image_id, versions)), wanted, 0
+        self.survey = facts.Survey()
 
     def ask_wanted(self):
         return self.wanted
@@ -363,3 +365,64 @@ def test_a_log_has_no_secret_of_its_container(engine):
     engine.log = b"".join(struct.pack("!4xI", len(each)) + each for each in (b"ready\nusing tiger", b"-lily\n"))
     first, second = logs.read("shop", 10)
     assert first == "shop-web-1 | ready" and "tiger" not in second
+
+
+def told_to_the_spare(engine):
+    """Return what a spare reports about the active node's last survey."""
+    peer = Peer(engine, 1, wanted={image_id(1): "shop"})
+    peer.survey = facts.Survey(**outlook.read("shop"))
+    (facts.HOME / "shop").rename(facts.HOME / "elsewhere")
+    Keeper(HERE, peer).do_round(0)
+    assert outlook.read("shop") == {}
+    (facts.HOME / "elsewhere").rename(facts.HOME / "shop")
+    return lacks()
+
+
+@pytest.mark.parametrize(
+    ("added", "words"),
+    [
+        ({"volumes": [{"type": "volume", "source": "new", "target": "/new"}]}, "the volume shop_new does not follow"),
+        ({"volumes": [{"type": "bind", "source": "/srv/none/a", "target": "/a"}]}, "crm protect --compose /srv/shop"),
+        (
+            {"volumes": [{"type": "bind", "source": "/srv/none/b", "target": "/b", "read_only": True}]},
+            "lacks /srv/none/b",
+        ),
+        ({"volumes": [{"type": "volume", "source": "outer", "target": "/c"}]}, "it lacks the volume outer"),
+        ({"ports": [{"host_ip": "192.0.2.1", "published": "80", "target": 80}]}, "only at 192.0.2.1"),
+        ({"ports": [{"host_ip": "192.0.2.100", "published": "80", "target": 80}]}, ""),
+    ],
+)
+def test_the_spare_says_when_an_update_has_spoiled_the_failover(engine, monkeypatch, added, words):
+    own = [ip_interface(each) for each in ("192.0.2.1/24", "192.0.2.100/24")]
+    monkeypatch.setattr(outlook.address, "own_addresses", lambda: dict.fromkeys(own, "eth0"))
+    monkeypatch.setattr(outlook.address, "own_beside", lambda _: "192.0.2.1")
+    engine.pull("shop", 1)
+    arrive(1, node="n2")
+    active = Keeper(HERE, Peer(engine))
+    active.do_round(0)
+    assert told_to_the_spare(engine) == []
+    engine.config["volumes"] = {"new": {"name": "shop_new"}, "outer": {"name": "outer", "external": True}}
+    engine.config["services"]["web"] |= added
+    engine.create("web", "shop")
+    active.do_round(1)
+    engine.containers.clear()
+    assert [words in each for each in told_to_the_spare(engine)] == [True] * bool(words)
+
+
+def test_files_that_compose_cannot_read_are_told_and_an_idle_project_starts_no_compose(engine, monkeypatch, tmp_path):
+    (file := tmp_path / "compose.yml").write_text("good")
+    first = Record(Invocation("shop", "/srv/shop", [str(file)]), "n2", {"web": ["shop", image_id(1)]})
+    record.change("shop", lambda _: first, first)
+    engine.pull("shop", 1)
+    active = Keeper(HERE, Peer(engine))
+    active.do_round(0)
+
+    def refuse(*_, **__):
+        raise StepError("yaml: line 3")
+
+    monkeypatch.setattr(docker, "run_compose", refuse)
+    active.do_round(1)
+    assert told_to_the_spare(engine) == []
+    file.write_text("no longer good")
+    active.do_round(2)
+    assert told_to_the_spare(engine) == ["Compose cannot read the files of shop: yaml: line 3"]

@@ -1,0 +1,131 @@
+"""Repeats the checks of the set-up while a project runs, because an edit or an update can spoil the failover.
+
+Theory of operation. Only the node with the data can read the project's files. It writes down what they need of another
+node, and the spare fetches that with the list of images. So the spare reports each obstacle, as one of its own.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import asdict, replace
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Final
+
+from agents.checks.problem import Unmet
+from agents.common.foreign_text import command_line
+from agents.common.linux import durable
+from agents.common.secrecy import covered
+from agents.network.cloud import inspection as cloud
+from agents.runner.host import StepError
+from agents.services.compose import docker, facts, mirrored, places, project
+from agents.services.compose.facts import Order, Survey
+from agents.services.compose.project import Json
+from agents.services.compose.record import Record
+from agents.services.units import address
+
+AGAIN_S: Final = 3600
+"""The survey is repeated after this time, for the files that the project only includes."""
+FAILED_AGAIN_S: Final = 60
+
+
+class Lookout:
+    """Surveys a project on its active node. It starts Compose only if the containers or the files have changed."""
+
+    def __init__(self, name: str) -> None:
+        self._name, self._due_s = name, 0.0
+        self._basis: object = None
+        self._root, self._survey = "", Survey()
+
+    def look(self, found: Record, now_s: float) -> None:
+        called = found.invocation
+        basis = found, list(map(_read_change_ns, (*called.files, *called.env_files, f"{called.folder}/.env")))
+        if basis != self._basis or now_s >= self._due_s:
+            self._root = docker.call("GET", "/info")["DockerRootDir"]
+            self._survey = _survey(found, self._root)
+            self._basis, self._due_s = basis, now_s + (FAILED_AGAIN_S if self._survey.problems else AGAIN_S)
+        again = command_line(("crm", "protect", "--compose", called.folder))
+        staying = (
+            f"{each} does not follow, so the project would not start. On {found.node}, type:  {again}"
+            for each in list_staying(found, self._survey.folders, self._root)
+        )
+        text = json.dumps(asdict(replace(self._survey, problems=[*staying, *self._survey.problems], limits=())))
+        if json.loads(text) != read(self._name):
+            durable.write(_locate(self._name), text)
+
+    def forget(self) -> None:
+        """Note that the data are elsewhere, where they can change."""
+        self._basis = None
+        _locate(self._name).unlink(missing_ok=True)
+
+
+def _read_change_ns(path: str) -> int:
+    with suppress(OSError):
+        return Path(path).stat().st_ctime_ns
+    return 0
+
+
+def read(name: str) -> Json:
+    """Return the last survey of this node, in the form in which it is sent."""
+    with suppress(FileNotFoundError):
+        return dict(json.loads(_locate(name).read_bytes()))
+    return {}
+
+
+def _locate(name: str) -> Path:
+    return facts.RUN / f"{name}.survey"
+
+
+def _survey(found: Record, root: str) -> Survey:
+    called = found.invocation
+    try:
+        config = called.resolve()
+    except StepError as error:
+        return Survey(problems=[f"Compose cannot read the files of {called.name}: {covered(str(error))}"])
+    site = project.Site(os.path.realpath(called.folder), root, _find_service_address(config), places.look_at)
+    return project.survey(config, project.choose_started(config, found.images, found.chosen), (), (), site)
+
+
+def _find_service_address(config: Json) -> str:
+    """Return an address of a published port that does not belong to this node for good; "" if there is none."""
+    ports = (port for service in config["services"].values() for port in service.get("ports") or ())
+    hosts = {ip_address(each.get("host_ip") or "0.0.0.0") for each in ports}
+    named = sorted(str(each) for each in hosts if not (each.is_unspecified or each.is_loopback))
+    return next((each for each in named if not _is_own(each)), "")
+
+
+def _is_own(ip: str) -> bool:
+    if cloud.is_started(ip):  # A provider's address can be the only one in its network.
+        return False
+    return any(each.code is Unmet.ADDRESS_TAKEN for each in address.inspect(ip, ask_network=False).obstacles)
+
+
+def list_staying(found: Record, folders: Iterable[str], root: str) -> Iterator[str]:
+    """Yield the names of those written folders and volumes that do not go with the record."""
+    for each in map(Path, sorted({*folders} - {os.path.realpath(found.invocation.folder)})):
+        if not _follows(found.invocation.name, each):
+            yield f"the volume {each.parent.name}" if each.is_relative_to(root) else str(each)
+
+
+def _follows(name: str, folder: Path) -> bool:
+    if not folder.exists():
+        return False
+    if mirrored.is_used(name):
+        return mirrored.is_source_of(folder)
+    return folder.stat().st_dev == (facts.HOME / name).stat().st_dev
+
+
+def list_lacks(needs: Order | Survey) -> Iterator[str]:
+    """Yield what this node lacks of the things that each node needs."""
+    yield from (each for each in needs.paths if not os.path.lexists(each))
+    yield from (f"the volume {each}" for each in needs.volumes if not docker.find(f"/volumes/{each}"))
+    yield from (f"the network {each}" for each in needs.networks if not docker.find(f"/networks/{each}"))
+
+
+def list_obstacles(survey: Survey) -> list[str]:
+    """Return why this spare could not start the project, apart from its images."""
+    lacks = (f"it lacks {each}, which the project uses and which does not follow" for each in list_lacks(survey))
+    return [*survey.problems, *lacks]
