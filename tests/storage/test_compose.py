@@ -110,6 +110,18 @@ def update(rig: Rig, customer: Customer, version: int = 2) -> None:
     assert "fail-count" not in rig.run(home, "cibadmin -Q")
 
 
+def add_volume(rig: Rig, customer: Customer) -> None:
+    home = customer.find_server()
+    added = r"    volumes: [notes:/notes]\nvolumes: {notes: {}}\n"
+    rig.run(home, f"printf '{added}' >> /srv/shop/compose.override.yaml && {UPDATE}")
+    rig.run(home, "docker exec shop-worker-1 sh -c 'echo kept > /notes/first && sync'")
+    rig.wait(home, "crm status | grep 'cannot take over.*the volume shop_notes does not follow'")
+    rig.run(home, "crm --force protect --compose /srv/shop")
+    rig.wait(home, "! crm status | grep 'does not follow'")
+    survive_power_cut(rig, customer)
+    assert rig.run(customer.find_server(), "docker exec shop-worker-1 cat /notes/first") == "kept\n"
+
+
 def refuse_older_image(rig: Rig, customer: Customer) -> None:
     """The power fails between an update and the copy of its image."""
     spare = other(home := customer.find_server())
@@ -141,7 +153,7 @@ def give_back(rig: Rig, customer: Customer) -> None:
 
 
 STORY = (
-    *(take_over, drill, survive_power_cut, misuse_spare, survive_power_cut, survive_power_cut),
+    *(take_over, drill, survive_power_cut, misuse_spare, survive_power_cut, add_volume),
     *(update, survive_power_cut, refuse_older_image, give_back),
 )
 SHORT_STORY = (take_over_in_console, update, survive_power_cut, misuse_spare, survive_power_cut, give_back)
