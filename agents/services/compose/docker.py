@@ -14,6 +14,7 @@ import subprocess
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, urlencode
@@ -171,3 +172,14 @@ def remove_ended(project: str) -> None:
                 call("DELETE", f"/containers/{each['Id']}")
             except NotFound:
                 continue
+
+
+def read_age(image: Json) -> float:
+    """Return the time at which an image was built."""
+    return datetime.fromisoformat(image.get("Created") or "1970-01-01T00:00:00Z").timestamp()
+
+
+def is_newer(image: str, other: str) -> bool:
+    """Return whether this node has both images, and the first one was built later."""
+    first, second = find_image(image), find_image(other)
+    return bool(first and second) and read_age(first) > read_age(second)

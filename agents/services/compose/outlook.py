@@ -44,15 +44,17 @@ class Lookout:
         called = found.invocation
         basis = found, list(map(_read_change_ns, (*called.files, *called.env_files, f"{called.folder}/.env")))
         if basis != self._basis or now_s >= self._due_s:
-            self._root = docker.call("GET", "/info")["DockerRootDir"]
-            self._survey = _survey(found, self._root)
+            self._root, self._survey = _ask_root(), survey_now(found)
             self._basis, self._due_s = basis, now_s + (FAILED_AGAIN_S if self._survey.problems else AGAIN_S)
         again = command_line(("crm", "protect", "--compose", called.folder))
         staying = (
             f"{each} does not follow, so the project would not start. On {found.node}, type:  {again}"
             for each in list_staying(found, self._survey.folders, self._root)
         )
-        text = json.dumps(asdict(replace(self._survey, problems=[*staying, *self._survey.problems], limits=())))
+        new = (
+            f"{each}. If that is meant, type:  {again}" for each in self._survey.limits if each not in found.accepted
+        )
+        text = json.dumps(asdict(replace(self._survey, problems=[*staying, *self._survey.problems, *new], limits=())))
         if json.loads(text) != read(self._name):
             durable.write(_locate(self._name), text)
 
@@ -79,14 +81,25 @@ def _locate(name: str) -> Path:
     return facts.RUN / f"{name}.survey"
 
 
-def _survey(found: Record, root: str) -> Survey:
+def _ask_root() -> str:
+    return str(docker.call("GET", "/info")["DockerRootDir"])
+
+
+def survey_now(found: Record) -> Survey:
+    """Judge what a start would do now, and compare that with the containers that run."""
     called = found.invocation
     try:
         config = called.resolve()
     except StepError as error:
-        return Survey(problems=[f"Compose cannot read the files of {called.name}: {covered(str(error))}"])
-    site = project.Site(os.path.realpath(called.folder), root, _find_service_address(config), places.look_at)
-    return project.survey(config, project.choose_started(config, found.images, found.chosen), (), (), site)
+        text = f"Compose cannot read the files of {called.name}: {covered(str(error))}"
+        if not all(map(os.path.exists, called.files)):  # Only a new container tells the names of its files.
+            text += ". If you have renamed a file, type:  docker compose up -d --force-recreate"
+        return Survey(problems=[text])
+    site = project.Site(os.path.realpath(called.folder), _ask_root(), _find_service_address(config), places.look_at)
+    services = project.choose_started(config, found.images, found.chosen)
+    containers = docker.describe(docker.list_containers(called.name))
+    own = [each for each in containers if project.read_label(each, "service") in services]
+    return project.survey(config, services, own, (), site)
 
 
 def _find_service_address(config: Json) -> str:

@@ -1,8 +1,9 @@
 """Judges a project as `docker compose config` has resolved it: what follows the service, and what cannot.
 
 Theory of operation. The files say what a start on another node will do. The containers say what runs now. If the two
-differ in a mount or a variable, a failover would start something else, so that is a problem. Only the containers know
-the volumes that their images ask for. This module has no I/O, and its sentences have no values of variables.
+differ in a mount, a variable or a port, a failover would start something else, so that is a problem. Only the
+containers know the volumes that their images ask for. This module has no I/O, and its sentences have no values of
+variables.
 """
 
 from __future__ import annotations
@@ -207,6 +208,9 @@ class _Findings:
         for key, value in (service.get("environment") or {}).items():
             if value is not None and present.get(key) not in (value, _unescape(value)):
                 differing.append(f"the variable {key}")
+        is_bound = "network_mode" not in service or service["network_mode"] in ("bridge", "default")
+        if is_bound and _list_published(service) - _list_bound(container):
+            differing.append("its ports")
         if differing:
             self.problems.append(
                 f"{name} differs from its files in {', '.join(differing)}; put the variables of your shell into .env, "
@@ -255,6 +259,15 @@ class _Findings:
         if network.get("external"):
             self._networks.add(name)
             self._limits.append(f"{user} is in the external network {name}, whose other containers do not follow")
+
+
+def _list_published(service: Json) -> set[str]:
+    return {str(each["published"]) for each in service.get("ports") or () if each.get("published")}
+
+
+def _list_bound(container: Json) -> set[str]:
+    bindings = (container.get("HostConfig") or {}).get("PortBindings") or {}
+    return {each.get("HostPort", "") for listed in bindings.values() for each in listed or ()}
 
 
 def _name_devices(name: str, service: Json) -> Iterator[str]:

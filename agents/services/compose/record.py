@@ -48,13 +48,17 @@ class Record:
     """User, group and mode of each volume's folder that Docker is about to change (`starting`)."""
     chosen: Sequence[str] = ()
     """The services that the last `crm protect` has taken over."""
+    accepted: Sequence[str] = ()
+    """The sentences about what cannot follow, as the last `crm protect` has shown them."""
 
     @property
     def wanted(self) -> dict[str, str]:
         """A name for each id of an image."""
         return {image: name for name, image in self.images.values()}
 
-    def with_containers(self, node: str, containers: Sequence[Json], absent_s: float) -> Record:
+    def with_containers(
+        self, node: str, containers: Sequence[Json], absent_s: float, is_newer: Callable[[str, str], bool]
+    ) -> Record:
         """Return the record after a look at a node's containers. `absent_s`: when the data were last elsewhere."""
         images, invocation, last = dict(self.images), self.invocation, self.node
         for each in sorted(containers, key=_created_s):
@@ -63,7 +67,8 @@ class Record:
             service, name = read_label(each, "service"), each["Config"]["Image"]
             if name == each["Image"] and service in images:  # A start has named it by its id.
                 name = images[service][0]
-            if service in images or not is_one_off(each):  # `compose run` can migrate the data, too.
+            # `compose run` can migrate the data, too. But it does not take them back to an older image.
+            if not is_one_off(each) or (service in images and is_newer(each["Image"], images[service][1])):
                 images[service] = [name, each["Image"]]
             if not is_one_off(each) and (called := Invocation.of(each)).folder == invocation.folder:
                 invocation, last = called, node
@@ -122,7 +127,7 @@ def note_containers(project: str, node: str) -> Record | None:
         if sorted(each["Id"] for each in listed) == record.seen.get(node):
             return record
         absent_s = absence.stat().st_mtime if absence.exists() else now_s - time.clock_gettime(time.CLOCK_BOOTTIME)
-        return record.with_containers(node, docker.describe(listed), absent_s)
+        return record.with_containers(node, docker.describe(listed), absent_s, docker.is_newer)
 
     if (found := change(project, edit)) is None:
         facts.RUN.mkdir(0o700, exist_ok=True)

@@ -216,9 +216,10 @@ def _write_record(name: str, node: str) -> None:
     services = project.choose_services(first.invocation.resolve(), containers)
 
     def edit(old: Record) -> Record:
-        new = old.with_containers(node, containers, 0)
-        noted = {**first.with_containers(node, containers, 0).images, **new.images}
-        return replace(new, images={each: noted[each] for each in services}, chosen=services)
+        new = old.with_containers(node, containers, 0, docker.is_newer)
+        noted = {**first.with_containers(node, containers, 0, docker.is_newer).images, **new.images}
+        new = replace(new, images={each: noted[each] for each in services}, chosen=services)
+        return replace(new, accepted=outlook.survey_now(new).limits)
 
     (facts.HOME / name).mkdir(0o700, exist_ok=True)
     durable.flush(facts.HOME)

@@ -19,7 +19,6 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import datetime
 from pathlib import Path
 from typing import Final
 
@@ -126,7 +125,7 @@ def _give_name(afterwards: ExitStack, config: Json, found: Record, service: str)
     if config["services"][service].get("image", f"{found.invocation.name}-{service}") != name:
         return False  # A person has edited the files, and has not applied them.
     sharing = [docker.find_image(other) for each, other in found.images.values() if each == name]
-    if max(sharing, key=_read_age)["Id"] != image:
+    if max(sharing, key=docker.read_age)["Id"] != image:
         return False  # A person has updated only another service with this name.
     present = docker.find_image(name)
     if present.get("Id") == image:
@@ -134,13 +133,9 @@ def _give_name(afterwards: ExitStack, config: Json, found: Record, service: str)
     if "@" in name or name == image:  # A copy has no digest of a registry.
         return False
     docker.tag(image, name)
-    if present and _read_age(present) > _read_age(docker.find_image(image)):
+    if present and docker.read_age(present) > docker.read_age(docker.find_image(image)):
         afterwards.callback(docker.tag, present["Id"], name)
     return True
-
-
-def _read_age(image: Json) -> float:
-    return datetime.fromisoformat(image.get("Created") or "1970-01-01T00:00:00Z").timestamp()
 
 
 def _bring_up(found: Record, services: Sequence[str], by_id: Mapping[str, str], end_s: float) -> None:

@@ -151,6 +151,15 @@ def test_a_migration_by_compose_run_counts_and_outlasts_its_container(engine):
     assert recorded() == 2
 
 
+def test_compose_run_with_an_older_image_does_not_take_the_data_back(engine):
+    engine.pull("shop", 2)
+    engine.pull("shop:old", 1)
+    arrive(2, node="n2")
+    engine.create("web", "shop")
+    engine.create("web", "shop:old", one_off=True)
+    assert recorded() == 2
+
+
 def test_nothing_starts_or_is_noted_without_the_data(engine):
     engine.pull("shop", 1)
     engine.create("web", "shop")
@@ -389,6 +398,7 @@ def told_to_the_spare(engine):
         ),
         ({"volumes": [{"type": "volume", "source": "outer", "target": "/c"}]}, "it lacks the volume outer"),
         ({"ports": [{"host_ip": "192.0.2.1", "published": "80", "target": 80}]}, "only at 192.0.2.1"),
+        ({"ports": [{"published": "8081", "target": 80}]}, "web differs from its files in its ports"),
         ({"ports": [{"host_ip": "192.0.2.100", "published": "80", "target": 80}]}, ""),
     ],
 )
@@ -403,10 +413,24 @@ def test_the_spare_says_when_an_update_has_spoiled_the_failover(engine, monkeypa
     assert told_to_the_spare(engine) == []
     engine.config["volumes"] = {"new": {"name": "shop_new"}, "outer": {"name": "outer", "external": True}}
     engine.config["services"]["web"] |= added
-    engine.create("web", "shop")
+    engine.create("web", "shop")["HostConfig"] = {"PortBindings": {"80/tcp": [{"HostPort": "80"}]}}
     active.do_round(1)
     engine.containers.clear()
-    assert [words in each for each in told_to_the_spare(engine)] == [True] * bool(words)
+    told = told_to_the_spare(engine)
+    assert words in " ".join(told) and bool(told) == bool(words)
+
+
+def test_an_anonymous_volume_of_a_new_image_is_told_until_a_person_accepts_it(engine):
+    engine.pull("shop", 1)
+    arrive(1, node="n2")
+    made = engine.create("web", "shop")
+    made["Mounts"] = [{"Type": "volume", "Destination": "/state"}]
+    active = Keeper(HERE, Peer(engine))
+    active.do_round(0)
+    assert "anonymous volume at /state" in outlook.read("shop")["problems"][0]
+    record.change("shop", lambda old: replace(old, accepted=outlook.survey_now(old).limits))
+    active.do_round(1)
+    assert outlook.read("shop")["problems"] == []
 
 
 def test_files_that_compose_cannot_read_are_told_and_an_idle_project_starts_no_compose(engine, monkeypatch, tmp_path):

@@ -33,7 +33,12 @@ def named(key):
 
 def container(service="web", mounts=(), values=(), running=True):
     labels = {"com.docker.compose.service": service}
-    return {"Config": {"Labels": labels, "Env": values}, "State": {"Running": running}, "Mounts": mounts}
+    return {
+        "Config": {"Labels": labels, "Env": values},
+        "HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "80"}]}},
+        "State": {"Running": running},
+        "Mounts": mounts,
+    }
 
 
 def survey(service, *containers):
