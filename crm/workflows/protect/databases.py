@@ -32,7 +32,7 @@ def replicated_already(cib: _Element, units: Collection[str]) -> Iterator[str]:
     for clone in filter(settings.is_promotable, cib.iterfind("configuration/resources/*")):
         for primitive in clone.iter("primitive"):
             # The paths among its parameters tell its version. The unit of another version has its own data.
-            versions = _VERSION.findall(" ".join(each.get("value", "") for each in primitive.iter("nvpair")))
+            versions = _VERSION.findall(" ".join(settings.parameters(primitive).values()))
             for unit in sorted(units):
                 name, version = known_agents.split_version(unit)
                 is_other = version and versions and version not in versions
