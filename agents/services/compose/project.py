@@ -204,13 +204,7 @@ class _Findings:
                     f"{name} has an anonymous volume at {place}, which is empty after each move. "
                     "If it has data, give it a name first"
                 )
-        present = dict(each.partition("=")[::2] for each in container["Config"].get("Env") or ())
-        for key, value in (service.get("environment") or {}).items():
-            if value is not None and present.get(key) not in (value, _unescape(value)):
-                differing.append(f"the variable {key}")
-        is_bound = "network_mode" not in service or service["network_mode"] in ("bridge", "default")
-        if is_bound and _list_published(service) - _list_bound(container):
-            differing.append("its ports")
+        differing += _compare_settings(service, container)
         if differing:
             self.problems.append(
                 f"{name} differs from its files in {', '.join(differing)}; put the variables of your shell into .env, "
@@ -259,6 +253,17 @@ class _Findings:
         if network.get("external"):
             self._networks.add(name)
             self._limits.append(f"{user} is in the external network {name}, whose other containers do not follow")
+
+
+def _compare_settings(service: Json, container: Json) -> Iterator[str]:
+    """Yield the variables and ports in which a container differs from its files."""
+    present = dict(each.partition("=")[::2] for each in container["Config"].get("Env") or ())
+    for key, value in (service.get("environment") or {}).items():
+        if value is not None and present.get(key) not in (value, _unescape(value)):
+            yield f"the variable {key}"
+    publishes = service.get("network_mode", "default") in ("bridge", "default")
+    if publishes and _list_published(service) - _list_bound(container):
+        yield "its ports"
 
 
 def _list_published(service: Json) -> set[str]:
