@@ -25,6 +25,8 @@ from rig_faults import bring_back, cut_power, other
 from rig_stages import MARKS, booted, clustered, machines, settle, user_mode_files
 from volume_service import await_copy
 
+from agents.runner.repair.containers import REPLACE_S
+
 pytestmark = [pytest.mark.extended, pytest.mark.needs("/usr/lib/postgresql/15/bin/postgres", "chromium"), *MARKS]
 
 PROTECT = f"protect --compose /srv/shop --ip {ADDRESS} --data-size 300M"
@@ -122,6 +124,21 @@ def add_volume(rig: Rig, customer: Customer) -> None:
     assert rig.run(customer.find_server(), "docker exec shop-worker-1 cat /notes/first") == "kept\n"
 
 
+def remove_service(rig: Rig, customer: Customer) -> None:
+    home = customer.find_server()
+    since, file = rig.run(home, INVOCATION), "/srv/shop/compose.override.yaml"
+    extra = "  extra: {image: localhost/database, init: true, network_mode: none, command: sleep 9d, restart: always}"
+    rig.run(home, f"sed -i '1a\\{extra}' {file} && {UPDATE}")
+    rig.wait(
+        home,
+        "crm status | grep shop-extra-1 && docker inspect -f {{.HostConfig.RestartPolicy.Name}} shop-extra-1 | grep -x no",
+    )
+    rig.run(home, f"sed -i /extra:/d {file} && {UPDATE} --remove-orphans")
+    count = len(customer.stored) + REPLACE_S + 20  # The customer writes at most once a second.
+    until(lambda: len(customer.stored) > count, "the monitor has had time to miss the container", 600)
+    assert rig.run(home, INVOCATION) == since and "fail-count" not in rig.run(home, "cibadmin -Q")
+
+
 def refuse_older_image(rig: Rig, customer: Customer) -> None:
     """The power fails between an update and the copy of its image."""
     spare = other(home := customer.find_server())
@@ -156,7 +173,15 @@ STORY = (
     *(take_over, drill, survive_power_cut, misuse_spare, survive_power_cut, add_volume),
     *(update, survive_power_cut, refuse_older_image, give_back),
 )
-SHORT_STORY = (take_over_in_console, update, survive_power_cut, misuse_spare, survive_power_cut, give_back)
+SHORT_STORY = (
+    take_over_in_console,
+    update,
+    remove_service,
+    survive_power_cut,
+    misuse_spare,
+    survive_power_cut,
+    give_back,
+)
 
 
 @pytest.mark.parametrize(

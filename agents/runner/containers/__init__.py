@@ -7,6 +7,7 @@ while it is active, and run while it is inactive. An engine also starts them at 
     engine           asks the engine of this machine about them, and stops them
     units            completes the probe, the start and the stop of such a unit
     boot_guard       covers a power cut during that start
+    kept_services    tells which services a protected project of Compose still has
 
 `agents.runner.repair` watches them. Only root's containers in the local engine are known.
 """

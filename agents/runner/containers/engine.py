@@ -61,6 +61,8 @@ class Container:
     created_s: float = 0
     private: tuple[tuple[str, str], ...] = ()
     """Its layer and its volumes without a name: each folder on this machine, with its path in the container."""
+    service: str = ""
+    """Its service in a project of Compose."""
 
     @property
     def starts_at_boot(self) -> bool:
@@ -96,6 +98,7 @@ class Container:
             bool(host.get("AutoRemove")),
             _seconds(found.get("Created", "")),
             private,
+            ((found.get("Config") or {}).get("Labels") or {}).get(f"{COMPOSE}.service", ""),
         )
 
 

@@ -49,6 +49,10 @@ class Watch:
         gone = (each for name, each in self._expected.items() if name not in present)
         return [each for each in gone if each.removes_itself and not each.ports]
 
+    def expect_only(self, services: Collection[str]) -> None:
+        """Stop waiting for the containers of other services, because a person has taken them out of the project."""
+        self._expected = {name: each for name, each in self._expected.items() if each.service in services}
+
     def judge(self, found: Sequence[Container], with_policy: Collection[str], now_s: float) -> Verdict:
         """`with_policy`: the names of the containers that were created with a restart policy."""
         present = {each.name: each for each in found}

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.runner.containers import kept_services
 from agents.runner.containers.container_names import PODMAN, Named
 from agents.runner.containers.engine import Container, EngineError
 from agents.runner.core import Runner
@@ -134,6 +135,8 @@ class Upkeep:
                 if await engines.has_succeeded(each):
                     found.append(replace(each, running=False))
                     duty.tell(f"its container {each.name} has done its job")
+        if services := kept_services.read(unit):
+            cared.watch.expect_only(services)
         verdict = cared.watch.judge(found, known.with_policy, time.monotonic())
         duty.report(_EARLY, next(map(_failed_early, verdict.failed_early), None), "no container of it has failed now")
         if verdict.to_start and not duty.holds():

@@ -10,7 +10,7 @@ from agents.checks.check import Result, stamps
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
 from agents.runner.unit_properties import show
-from agents.services.compose import facts
+from agents.services.compose import docker, facts
 
 
 def locate_report(project: str) -> Path:
@@ -32,6 +32,13 @@ def add_report(result: Result, unit: str) -> Result:
         containers = report.get("containers", {})
         remedy = "if that lasts, see", "crm help recipes/compose"
         found = [HostProblem(Unmet.SOFTWARE_MISSING, cause, *remedy, item=item) for item, cause in lacks.items()]
+        found += (_of_unhealthy(name) for name, state in containers.items() if docker.is_unhealthy(state))
     watched = stamps(file, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
     obstacles = (*result.obstacles, *found)
     return replace(result, obstacles=obstacles, containers=containers, stamps={**result.stamps, **watched})
+
+
+def _of_unhealthy(name: str) -> HostProblem:
+    # The monitor restarts only a container that has been healthy. Another start would not help a bad update.
+    cause = f"the health check of its container {name} fails. A start on another node would wait for it, and fail"
+    return HostProblem(Unmet.PART_DOWN, cause, "see", command_line(("docker", "logs", name)), item=name)

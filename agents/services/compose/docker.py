@@ -156,6 +156,11 @@ def read_states(project: str) -> dict[str, str]:
     return {each.name: _describe_state(each) for each in sorted(found, key=lambda each: each.name)}
 
 
+def is_unhealthy(state: str) -> bool:
+    """Return whether a text of `read_states` says that the container's own health check fails."""
+    return state.endswith(" unhealthy")
+
+
 def _describe_state(container: Container) -> str:
     if container.paused:
         return "is paused"

@@ -10,12 +10,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.formats.step_values import known
+from agents.runner.containers import kept_services
 from agents.storage.drbd.facts import COMPOSE_HOME, COMPOSE_UNIT
 
 NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,47}")
 """The names that Compose gives a project, as far as they fit into the name of a volume."""
 HOME = Path(COMPOSE_HOME)
-RUN = Path("/run/vigil-compose")
+RUN = kept_services.FOLDER
 PORTS: Final = range(5479, 5469, -1)
 """firewalld's service `vigil` opens these. Mirrored folders take them from the other end."""
 START_S: Final = 600
@@ -87,6 +88,10 @@ class Survey:
     paths: Sequence[str] = ()
     volumes: Sequence[str] = ()
     networks: Sequence[str] = ()
+    services: Sequence[str] = ()
+    """Those that a start would bring up now."""
+    removed: Sequence[str] = ()
+    """The services of profiles that a person has brought up after the set-up, and has taken down again."""
 
 
 @dataclass(frozen=True, slots=True)

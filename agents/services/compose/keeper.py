@@ -43,7 +43,7 @@ class Keeper:
         self._wanted: Mapping[str, str] = {}
         self._failed: dict[str, str] = {}
         self._reported: set[str] = set()
-        self._lookout = outlook.Lookout(settings.name)
+        self._lookout = outlook.Lookout(settings.name, settings.node)
         self._retry_s = self._probe_s = 0.0
 
     def do_round(self, now_s: float) -> None:

@@ -20,8 +20,9 @@ from agents.common.foreign_text import command_line
 from agents.common.linux import durable
 from agents.common.secrecy import covered
 from agents.network.cloud import inspection as cloud
+from agents.runner.containers import kept_services
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, mirrored, places, project
+from agents.services.compose import docker, facts, mirrored, places, project, record
 from agents.services.compose.facts import Order, Survey
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
@@ -35,8 +36,8 @@ FAILED_AGAIN_S: Final = 60
 class Lookout:
     """Surveys a project on its active node. It starts Compose only if the containers or the files have changed."""
 
-    def __init__(self, name: str) -> None:
-        self._name, self._due_s = name, 0.0
+    def __init__(self, name: str, node: str) -> None:
+        self._name, self._node, self._due_s = name, node, 0.0
         self._basis: object = None
         self._root, self._survey = "", Survey()
 
@@ -46,6 +47,8 @@ class Lookout:
         if basis != self._basis or now_s >= self._due_s:
             self._root, self._survey = _ask_root(), survey_now(found)
             self._basis, self._due_s = basis, now_s + (FAILED_AGAIN_S if self._survey.problems else AGAIN_S)
+            if found.node == self._node:  # Otherwise the project has not started here yet.
+                self._note_services(self._survey)
         again = command_line(("crm", "protect", "--compose", called.folder))
         staying = (
             f"{each} does not follow, so the project would not start. On {found.node}, type:  {again}"
@@ -58,10 +61,20 @@ class Lookout:
         if json.loads(text) != read(self._name):
             durable.write(_locate(self._name), text)
 
+    def _note_services(self, survey: Survey) -> None:
+        """Let the monitor and the next start do without the services that a person has removed."""
+
+        def edit(old: Record) -> Record:
+            return replace(old, images={name: each for name, each in old.images.items() if name not in survey.removed})
+
+        record.change(self._name, edit)
+        durable.write(kept_services.locate(facts.name_unit(self._name)), " ".join(survey.services))
+
     def forget(self) -> None:
         """Note that the data are elsewhere, where they can change."""
         self._basis = None
-        _locate(self._name).unlink(missing_ok=True)
+        for each in (_locate(self._name), kept_services.locate(facts.name_unit(self._name))):
+            each.unlink(missing_ok=True)
 
 
 def _read_change_ns(path: str) -> int:
@@ -96,10 +109,11 @@ def survey_now(found: Record) -> Survey:
             text += ". If you have renamed a file, type:  docker compose up -d --force-recreate"
         return Survey(problems=[text])
     site = project.Site(os.path.realpath(called.folder), _ask_root(), _find_service_address(config), places.look_at)
-    services = project.choose_started(config, found.images, found.chosen)
     containers = docker.describe(docker.list_containers(called.name))
+    removed = project.list_removed(config, found.images.keys() - found.chosen, containers)
+    services = project.choose_started(config, found.images.keys() - removed, found.chosen)
     own = [each for each in containers if project.read_label(each, "service") in services]
-    return project.survey(config, services, own, (), site)
+    return replace(project.survey(config, services, own, (), site), services=services, removed=removed)
 
 
 def _find_service_address(config: Json) -> str:

@@ -86,6 +86,19 @@ def choose_started(config: Json, noted: Iterable[str], chosen: Iterable[str]) ->
     return sorted(found)
 
 
+def list_removed(config: Json, later: Iterable[str], containers: Sequence[Json]) -> list[str]:
+    """Return those of the later services that have a profile, have lost their container, and that no other one needs.
+
+    Compose creates all containers before it starts one. So one that is missing beside a running one was removed.
+    """
+    own, services = [each for each in containers if not is_one_off(each)], config["services"]
+    if not any(each["State"]["Running"] for each in own):
+        return []
+    kept = {read_label(each, "service") for each in own}
+    kept |= {other for name in kept for other in services.get(name, {}).get("depends_on") or ()}
+    return sorted(each for each in later if each not in kept and services.get(each, {}).get("profiles"))
+
+
 def read_policy(service: Json) -> tuple[str, int]:
     """Return the restart policy of a service in Docker's words, and its most attempts."""
     kind, _, count = service.get("restart", "no").partition(":")

@@ -272,6 +272,7 @@ def remove(order: Order) -> None:
     run("rm", "-rf", "--one-file-system", "--", folder, *facts.HOME.glob(f"{name}.before-vigil.*"))
     for each in (checks.locate_report(name), mirrored.locate_mark(name)):
         each.unlink(missing_ok=True)
+    outlook.Lookout(name, "").forget()
     run("sync", "--file-system", UNITS)
     durable.delete(Settings.locate(name))
 

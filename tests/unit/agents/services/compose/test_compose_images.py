@@ -12,7 +12,11 @@ from types import SimpleNamespace
 import pytest
 from mock_docker import MockDocker, image_id
 
+from agents.checks.check import Result
+from agents.runner.containers import kept_services
+from agents.runner.containers.engine import Container
 from agents.runner.host import StepError
+from agents.runner.repair.containers import REPLACE_S, Watch
 from agents.services.compose import checks, docker, facts, images, logs, mirrored, outlook, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.images import Exchange, Settings
@@ -48,6 +52,7 @@ def engine(tmp_path, monkeypatch):
     made.flushes = []
     monkeypatch.setattr(docker, "run", lambda *words: made.flushes.append((words[0], set(made.images))))
     monkeypatch.setattr(facts, "RUN", tmp_path / "run")
+    monkeypatch.setattr(kept_services, "FOLDER", tmp_path / "run")
     monkeypatch.setattr(facts, "HOME", tmp_path / "home")
     yield made
     made.close()
@@ -450,3 +455,48 @@ def test_files_that_compose_cannot_read_are_told_and_an_idle_project_starts_no_c
     file.write_text("no longer good")
     active.do_round(2)
     assert told_to_the_spare(engine) == ["Compose cannot read the files of shop: yaml: line 3"]
+
+
+@pytest.mark.parametrize(
+    ("service", "is_still_written", "is_missed"),
+    [
+        ({}, True, True),
+        ({}, False, False),
+        ({"profiles": ["tools"], "restart": "always"}, True, False),
+    ],
+)
+def test_a_service_that_a_person_has_removed_is_neither_missed_nor_started_again(
+    engine, service, is_still_written, is_missed
+):
+    engine.pull("shop", 1)
+    engine.config["services"]["admin"] = {"image": "shop", **service}
+    arrive(1, node="n2")
+    keeper, watch = Keeper(HERE, Peer(engine)), Watch(0)
+
+    def monitor(now_s):
+        keeper.do_round(now_s)
+        watch.expect_only(kept_services.read(facts.name_unit("shop")))
+        return watch.judge([Container.of("docker", each) for each in engine.containers.values()], (), now_s).fault
+
+    engine.create("web", "shop")
+    admin = engine.create("admin", "shop")
+    assert not monitor(0)
+    del engine.containers[admin["Id"]]
+    if not is_still_written:
+        del engine.config["services"]["admin"]
+    assert (monitor(1), bool(monitor(1 + REPLACE_S))) == ("", is_missed)
+    starting.start(HERE, Peer(engine))
+    assert (("admin", 1) in engine.started) == is_missed
+
+
+def test_a_container_that_never_becomes_healthy_is_a_finding(engine, monkeypatch):
+    monkeypatch.setattr(checks, "show", lambda _: {"ActiveState": "active"})
+    HERE.save()
+    engine.pull("shop", 1)
+    arrive(1, node="n2")
+    made, causes = engine.create("web", "shop", health="starting"), []
+    for health in ("starting", "unhealthy", "healthy"):
+        made["State"]["Health"]["Status"] = health
+        Keeper(HERE, Peer(engine)).do_round(0)
+        causes.append([each.item for each in checks.add_report(Result(), facts.name_unit("shop")).obstacles])
+    assert causes == [[], ["shop-web-1"], []]
