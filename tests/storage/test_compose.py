@@ -59,7 +59,7 @@ def take_over_in_console(rig: Rig, customer: Customer) -> None:
             page.get_by_role("button", name="Commit").click()
             expect(page.locator("#state")).to_contain_text("n2 has each flushed write", timeout=LIMIT_S * 1000)
             rig.wait("n1", "crm status | grep 'shop-db-1 on n1 runs, and is healthy'")
-            page.goto("/services/shop")
+            page.goto("/resource/shop")
             for text in ("shop-db-1 runs, and is healthy", "shop-worker-1 | worker 1 waits"):
                 expect(page.locator("body")).to_contain_text(text, timeout=60_000)
 
