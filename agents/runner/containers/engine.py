@@ -98,8 +98,13 @@ class Container:
             bool(host.get("AutoRemove")),
             _seconds(found.get("Created", "")),
             private,
-            ((found.get("Config") or {}).get("Labels") or {}).get(f"{COMPOSE}.service", ""),
+            _service(found),
         )
+
+
+def _service(found: Mapping[str, Any]) -> str:
+    labels = (found.get("Config") or {}).get("Labels") or {}
+    return str(labels.get(f"{COMPOSE}.service", ""))
 
 
 def _writable(found: Mapping[str, Any]) -> tuple[tuple[str, ...], tuple[tuple[str, str], ...]]:
