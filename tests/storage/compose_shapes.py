@@ -83,7 +83,7 @@ SHAPES = {
         {
             "db": {"volumes": [f"rows:{PG}"], "environment": {"PASSWORD": "${SECRET:?missing}"}},
             "server": {"volumes": ["./in:/media"], "ports": ["${PORT:-9000}:9000"], "env_file": [".env"]},
-            "worker": {"volumes": [SOCKET, "./in:/media", "./out:/keys"], "user": "root"},
+            "worker": {"volumes": [SOCKET, "./in:/media", "./out:/keys"], "user": "0"},
         },
         "rows",
         ["worker has the engine's socket"],
