@@ -20,7 +20,7 @@ from pathlib import Path
 
 import labs
 from idle_site import SERVER, programs
-from quiet_site import ROOT, findings, site
+from quiet_site import findings, site
 
 from crm.api.client import Client
 from crm.shell.lab import cluster
@@ -81,7 +81,7 @@ def main() -> int:
     home.chmod(0o755)
     os.chdir(home)
     try:
-        with site("ageing", ROOT) as lab, cluster.api(lab, "n1") as client:
+        with site("ageing") as lab, cluster.api(lab, "n1") as client:
             looks = [look(lab)]
             for part in range(LOOKS):
                 for number in range(part * cycles, (part + 1) * cycles):

@@ -17,7 +17,7 @@ import time
 from contextlib import ExitStack
 
 import labs
-from quiet_site import LOOK_S, ROOT, findings, site
+from quiet_site import LOOK_S, findings, site
 
 from crm.shell.lab import cluster, cpu_load
 from crm.shell.lab.client import ask
@@ -42,7 +42,7 @@ def main() -> int:
         home = labs.own_home()
         stack.callback(shutil.rmtree, home, ignore_errors=True)
         home.chmod(0o755)
-        lab = stack.enter_context(site("busy", ROOT, DEFAULT_TIMERS))
+        lab = stack.enter_context(site("busy", DEFAULT_TIMERS))
         before, changes = facts(lab), set()
         stack.enter_context(cpu_load.loops(options.load))
         print(f"{time.strftime('%T')} the load begins", flush=True)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long a client waits after a crash: under Vigil, and under systemd's `Restart=always`.
 
-Usage: python benchmarks/crashes.py [--runs 9] [--protect] [--load 0]
+Usage: python benchmarks/crashes.py [--runs 9] [--protect] [--load 0] [--release]
 
 A lab has two nodes with systemd. n1 runs the same application twice, and each needs a second to start. systemd alone
 restarts one. The other is a resource behind an address, with a monitor every minute. Each gets SIGKILL in turn. A
@@ -13,7 +13,10 @@ from __future__ import annotations
 import argparse
 import statistics
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
+import earlier
 import labs
 
 from crm.shell.lab import cluster, cpu_load
@@ -87,28 +90,41 @@ def gap_s(lab: Lab, port: int) -> float:
     return float(run(lab, "n2", sys.executable, "-ISc", CLIENT, str(lab.service_address), str(port)))
 
 
-def main() -> None:
+@contextmanager
+def prepared(name: str, python: str, *, protect: bool) -> Iterator[Lab]:
+    lab, _ = cluster.plan(name, systemd=True, timers=Timers(deadtime_ms=3000), python=python)
+    cluster.up(lab)
+    try:
+        install(lab, protect=protect)
+        yield lab
+    finally:
+        cluster.down(lab.name)
+
+
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=9)
     parser.add_argument("--protect", action="store_true", help="configure it with crm protect, and with a check")
     cpu_load.add_option(parser)
+    earlier.add_option(parser)
     options = parser.parse_args()
     labs.own_home()
-    lab, _ = cluster.plan("crashes", systemd=True, timers=Timers(deadtime_ms=3000))
-    cluster.up(lab)
-    try:
-        install(lab, protect=options.protect)
+    with earlier.pythons(options.release) as pythons, ExitStack() as stack:
+        made = {
+            name: stack.enter_context(prepared(name, each, protect=options.protect)) for name, each in pythons.items()
+        }
+        sides = {"systemd": (made[earlier.NOW], PORTS["systemd"])}
+        sides |= {name: (lab, PORTS["vigil"]) for name, lab in made.items()}
         with cpu_load.loops(options.load):
-            rounds = [{side: gap_s(lab, port) for side, port in PORTS.items()} for _ in range(options.runs)]
-    finally:
-        cluster.down(lab.name)
-    medians = {}
-    for side in PORTS:
-        gaps = [each[side] for each in rounds]
-        medians[side] = statistics.median(gaps)
-        print(f"{side}: median {medians[side]:.2f} s, {min(gaps):.2f} to {max(gaps):.2f} s")
-    print(f"ratio: {medians['vigil'] / medians['systemd']:.2f}")
+            rounds = [{side: gap_s(*place) for side, place in sides.items()} for _ in range(options.runs)]
+    gaps = {side: [each[side] for each in rounds] for side in sides}
+    for side, values in gaps.items():
+        print(f"{side}: median {statistics.median(values):.2f} s, {min(values):.2f} to {max(values):.2f} s")
+    print(f"ratio: {statistics.median(gaps[earlier.NOW]) / statistics.median(gaps['systemd']):.2f}")
+    if not options.release:
+        return 0
+    return int(earlier.compare({"crash": gaps[earlier.NOW]}, {"crash": gaps[earlier.EARLIER]}, options.release))
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

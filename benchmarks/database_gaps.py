@@ -1,6 +1,6 @@
 """Measures how long PostgreSQL acknowledges no write after a crash and at a planned switch, with Vigil and Patroni.
 
-Usage: make database-gaps [OPTIONS="--rounds 10 --steps --load 16"]
+Usage: make database-gaps [OPTIONS="--rounds 10 --steps --load 16 --release"]
 
 Both have two nodes in a lab, synchronous replication, and the same clients. Patroni has one etcd on a third node. It
 has no service address, so the gap ends when any node acknowledges a write. Vigil's gap at its address is printed, too.
@@ -28,6 +28,7 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
+import earlier
 import recording
 from conftest import LabCluster, make_labs
 from data_faults import stores
@@ -72,6 +73,10 @@ class Vigil:
         if node not in self.lab.fenced_since(crashed_at):
             raise SystemExit(f"{node} was replaced without fencing")
         self._site.boot(node)
+
+
+class Earlier(Vigil):
+    """The release of `--release`. The output has the name of the class."""
 
 
 class Patroni:
@@ -174,10 +179,10 @@ class Patroni:
 
 
 @contextmanager
-def vigil(timers: Timers = VIGIL_TIMERS) -> Iterator[Vigil]:
+def vigil(timers: Timers = VIGIL_TIMERS, kind: type[Vigil] = Vigil, python: str = sys.executable) -> Iterator[Vigil]:
     without_archive = SERVICES["postgresql"]._replace(set_up=partial(postgresql, settings=""))
-    with built(without_archive, timers=timers, interval_s=INTERVAL_S, forgets=False) as site:
-        yield Vigil(site)
+    with built(without_archive, timers=timers, interval_s=INTERVAL_S, forgets=False, python=python) as site:
+        yield kind(site)
 
 
 @contextmanager
@@ -289,6 +294,7 @@ def main() -> int:
     parser.add_argument("--pgbench", type=int, default=5, metavar="SECONDS", help="the time of each run")
     parser.add_argument("--steps", action="store_true", help="show where the time goes")
     cpu_load.add_option(parser)
+    earlier.add_option(parser)
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
@@ -296,6 +302,9 @@ def main() -> int:
     with ExitStack() as labs:
         peer = labs.enter_context(patroni(options.patroni.absolute())) if options.patroni else None
         systems: list[Vigil | Patroni] = [labs.enter_context(vigil()), *filter(None, [peer])]
+        if options.release:
+            python = labs.enter_context(earlier.pythons(options.release))[earlier.EARLIER]
+            systems.append(labs.enter_context(vigil(kind=Earlier, python=python)))
         gaps: dict[Vigil | Patroni, Gaps] = {system: defaultdict(list) for system in systems}
         with cpu_load.loops(options.load):
             for event, system in itertools.product(EVENTS * options.rounds, systems):
@@ -307,10 +316,11 @@ def main() -> int:
             with resting(systems, but=peer):
                 print(f"takeover from Patroni: no new copy, and a gap of {peer.hand_over():.1f} s")
     print(f"no write is lost; load {os.getloadavg()[0]:.1f}")
+    missed = bool(options.release) and earlier.compare(gaps[systems[0]], gaps[systems[-1]], options.release)
     if not peer:
-        return 0
+        return int(missed)
     limits = LIMITS_UNDER_LOAD if options.load else LIMITS
-    missed = rates[0] < LEAST_THROUGHPUT * rates[1]
+    missed |= rates[0] < LEAST_THROUGHPUT * rates[1]
     for name, ours in medians[0].items():
         ratio = ours / medians[1][name.partition(",")[0]]
         missed |= ratio > limits[name]

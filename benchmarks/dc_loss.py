@@ -17,19 +17,18 @@ from __future__ import annotations
 
 import argparse
 import os
-import shutil
 import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import earlier
 import labs
 import pacemaker_lab
 from pacemaker_lab import DEBIANS, run
-from quiet_site import release_beside
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.lab import cluster
@@ -63,7 +62,7 @@ REST_S = 10
 REST_FOR_CPU_S = 65
 """Within a minute after the set-up, the members list their checks and complete their availability records."""
 MAX_CPU_RATIO = 0.4
-SYSTEMS = ("vigil", "pacemaker", "earlier")
+SYSTEMS = (earlier.NOW, "pacemaker", earlier.EARLIER)
 
 
 @dataclass(frozen=True)
@@ -86,18 +85,6 @@ def start_vigil(lab: Lab, text: str) -> str:
     with cluster.api(lab, "n1", timeout_s=LIMIT_S) as client:
         client.call("wait", timeout_ms=1000 * LIMIT_S)
         return str(client.call("status")["dc"])
-
-
-def use_release(lab: Lab, code: Path) -> None:
-    """Replace Vigil on the nodes by other code, without any stored state. The lab itself keeps this code."""
-    labs.stop_vigil(lab, LIMIT_S)
-    script = 'cd /; setsid "$0" -m crm.daemon.supervisor --config "$1" >> "$2" 2>&1 < /dev/null &'
-    shared = shutil.copytree(code, lab.shared / "earlier")
-    for node in lab.nodes:
-        shutil.rmtree(lab.state_dir(node))
-        lab.state_dir(node).mkdir()
-        places = sys.executable, str(lab.config(node)), str(lab.log(node))
-        run(lab, node, f"PYTHONPATH={shared}", "sh", "-ec", script, *places)
 
 
 def start_pacemaker(lab: Lab, text: str) -> str:
@@ -160,11 +147,16 @@ def cut_and_count(lab: Lab, dc: str, marks: Path, seconds: float) -> Recovery:
     return replace(recovery, cpu_s=statistics.median(costs))
 
 
-def measure(system: str, nodes: int, code: Path, options: argparse.Namespace) -> Recovery:
+def measure(system: str, nodes: int, python: str, options: argparse.Namespace) -> Recovery:
     dead_ms = options.deadtime_ms
     timers = Timers(keepalive_ms=dead_ms // 5, warntime_ms=dead_ms // 2, deadtime_ms=dead_ms, initdead_ms=3 * dead_ms)
     lab, _ = cluster.plan(
-        "loss", nodes=nodes, tie_breaker=TieBreaker.NONE, isolation_wanted=Isolation.MACHINE, timers=timers
+        "loss",
+        nodes=nodes,
+        tie_breaker=TieBreaker.NONE,
+        isolation_wanted=Isolation.MACHINE,
+        timers=timers,
+        python=python,
     )
     cluster.up(lab)
     try:
@@ -174,8 +166,6 @@ def measure(system: str, nodes: int, code: Path, options: argparse.Namespace) ->
         for node in lab.nodes:
             install(lab, node, "/usr/lib/ocf/resource.d/benchmark/Mark", AGENT.format(folder=marks))
         text = CLUSTER.format(power=lab.power_address, port=lab.power_port(), nodes=" ".join(lab.nodes))
-        if system == "earlier":
-            use_release(lab, code)
         start = start_pacemaker if system == "pacemaker" else start_vigil
         dc = start(lab, text + "".join(map(SERVICE.format, range(count))))
         cluster.wait_for(lambda: len(list(marks.iterdir())) == count, LIMIT_S, "not all services run")
@@ -189,14 +179,14 @@ def measure(system: str, nodes: int, code: Path, options: argparse.Namespace) ->
         cluster.down(lab.name)
 
 
-def compare(nodes: int, code: Path, options: argparse.Namespace) -> bool:
+def compare(nodes: int, pythons: Mapping[str, str], options: argparse.Namespace) -> bool:
     """Print the figures for one size. Return whether Vigil has recovered in each run, and has kept its limit."""
     results: dict[str, list[Recovery]] = {system: [] for system in options.systems}
     size, is_good = f"{nodes} nodes, {nodes * options.per_node} resources", True
     for _ in range(options.runs):
         for system, found in results.items():
             try:
-                found.append(measure(system, nodes, code, options))
+                found.append(measure(system, nodes, pythons.get(system, sys.executable), options))
             except (LabError, ApiError, subprocess.TimeoutExpired) as error:
                 print(f"{size}, {system}: no result: {error}", flush=True)
                 is_good &= system != "vigil"
@@ -226,7 +216,7 @@ def main() -> int:
     parser.add_argument("--systems", type=lambda text: text.split(","), default="vigil,pacemaker")
     parser.add_argument("--deadtime-ms", type=int, default=5000)
     parser.add_argument("--cpu-seconds", type=float, default=0)
-    parser.add_argument("--release", default="b0a18f53", help="the commit of the system `earlier`")
+    parser.add_argument("--release", default=earlier.LAST_RELEASE, help="the commit of the system `earlier`")
     options = parser.parse_args()
     if not set(options.systems) <= set(SYSTEMS):
         parser.error(f"--systems: expected some of {', '.join(SYSTEMS)}")
@@ -236,8 +226,9 @@ def main() -> int:
         parser.error("expected positive numbers")
     if "pacemaker" in options.systems and not pacemaker_lab.is_installed():
         parser.error("Debian's packages crmsh, pacemaker and corosync are missing; --systems vigil needs none")
-    with release_beside(options.release if "earlier" in options.systems else "HEAD") as code:
-        verdicts = [compare(nodes, code, options) for nodes in options.nodes]
+    labs.own_home().chmod(0o755)
+    with earlier.pythons(options.release if earlier.EARLIER in options.systems else None) as pythons:
+        verdicts = [compare(nodes, pythons, options) for nodes in options.nodes]
     return int(not all(verdicts))
 
 

@@ -15,6 +15,7 @@ import argparse
 import sys
 import time
 
+import labs
 from reactions import Rehearsal, line, three_nodes
 
 from crm.shell.lab.client import ask
@@ -44,6 +45,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=5)
     options = parser.parse_args()
+    labs.own_home()
     with three_nodes("fencing", "reboot") as run:
         line("confirmed by the device to the order to start", [confirmed_to_start(run) for _ in range(options.runs)])
     return 0

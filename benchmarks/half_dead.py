@@ -1,6 +1,6 @@
 """Measures how long clients wait when the primary loses its cable or its disk, beside a power cut of the same node.
 
-Usage: make half-dead [OPTIONS="--rounds 3 --busy 15 postgresql"]
+Usage: make half-dead [OPTIONS="--rounds 3 --busy 15 postgresql --release"]
 
 Two nodes have two links, a ping node, fencing, and the default timers. The clients are those of `make data-faults`, and
 so are the checks. With `--busy`, the processors and the nodes' disks are then overloaded, and nothing may move.
@@ -10,12 +10,17 @@ Needs root. Exit code 1: a check has failed, or a gap is beyond its limit.
 from __future__ import annotations
 
 import argparse
+import itertools
 import os
 import signal
 import statistics
 import sys
 import time
+from collections import defaultdict
+from collections.abc import Mapping
+from contextlib import ExitStack
 
+import earlier
 from data_faults import folders, mariadb, services
 from data_faults.services import sh
 from data_faults.site import Site, built
@@ -44,7 +49,6 @@ def gap_s(site: Site, kind: type[Trial], fault: str) -> float:
     result = kind(site, f"{fault}:0 left:0 crash:0").run()
     if result.wrongs:
         raise SystemExit("\n".join([*result.diary, *map(str, result.wrongs)]))
-    print(f"  {fault}: {result.gap_s:.1f} s", flush=True)
     return result.gap_s
 
 
@@ -66,30 +70,51 @@ def overload(site: Site, minutes: float) -> None:
     print(f"  {minutes:g} minutes at load {load:.0f}, with {WRITERS} writers on each disk: nothing has moved")
 
 
+def report(gaps: earlier.Times, name: str) -> bool:
+    """Print the gaps beside that of a power cut. Return whether one is beyond its limit."""
+    peer_s = statistics.median(gaps[f"{name}, {PEER}"])
+    for fault, limit_s in LIMITS_S.items():
+        values = gaps[f"{name}, {fault}"]
+        print(
+            f"{name}, {fault}: {statistics.median(values):.1f} s ({min(values):.1f} to {max(values):.1f}; limit "
+            f"{limit_s}), {statistics.median(values) / peer_s:.1f} times the {peer_s:.1f} s of a power cut"
+        )
+    return any(max(gaps[f"{name}, {fault}"]) > limit_s for fault, limit_s in LIMITS_S.items())
+
+
+def measure(name: str, pythons: Mapping[str, str], options: argparse.Namespace) -> bool:
+    """Measure one service. Return whether a limit is missed."""
+    print(f"{name}: {DEFAULT_TIMERS}", flush=True)
+    service, kind = SERVICES[name]
+    with ExitStack() as labs:
+        sites = {
+            version: labs.enter_context(built(service, timers=DEFAULT_TIMERS, second_link=True, python=python))
+            for version, python in pythons.items()
+        }
+        gaps: dict[str, dict[str, list[float]]] = {version: defaultdict(list) for version in sites}
+        for fault, version in itertools.product((PEER, *LIMITS_S) * options.rounds, sites):
+            gaps[version][f"{name}, {fault}"].append(took_s := gap_s(sites[version], kind, fault))
+            print(f"  {version}, {fault}: {took_s:.1f} s", flush=True)
+        missed = bool(options.rounds) and report(gaps[earlier.NOW], name)
+        if options.release:
+            missed |= earlier.compare(gaps[earlier.NOW], gaps[earlier.EARLIER], options.release)
+        if options.busy:
+            overload(sites[earlier.NOW], options.busy)
+    return missed
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("service", nargs="?", choices=SERVICES, help="without it, all are measured")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--busy", type=float, default=0, metavar="MINUTES")
+    earlier.add_option(parser)
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
-    missed = False
-    for name in [options.service] if options.service else SERVICES:
-        print(f"{name}: {DEFAULT_TIMERS}", flush=True)
-        service, kind = SERVICES[name]
-        with built(service, timers=DEFAULT_TIMERS, second_link=True) as site:
-            rounds = [{each: gap_s(site, kind, each) for each in (PEER, *LIMITS_S)} for _ in range(options.rounds)]
-            for fault, limit_s in LIMITS_S.items() if rounds else ():
-                gaps, peer_s = [each[fault] for each in rounds], statistics.median(each[PEER] for each in rounds)
-                missed |= max(gaps) > limit_s
-                print(
-                    f"{name}, {fault}: {statistics.median(gaps):.1f} s ({min(gaps):.1f} to {max(gaps):.1f}; limit "
-                    f"{limit_s}), {statistics.median(gaps) / peer_s:.1f} times the {peer_s:.1f} s of a power cut"
-                )
-            if options.busy:
-                overload(site, options.busy)
-    return int(missed)
+    with earlier.pythons(options.release) as pythons:
+        missed = [measure(name, pythons, options) for name in ([options.service] if options.service else SERVICES)]
+    return int(any(missed))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what an idle site costs, beside an earlier release: CPU time, memory and fsyncs.
 
-Usage, as root: python benchmarks/idle_site.py [--seconds 900] [--settle 720] [--release f46240c8]
+Usage, as root: python benchmarks/idle_site.py [--seconds 900] [--settle 720] [--release b0a18f53]
 
 Two labs run at the same time, one with each version. Each is the site of quiet_site.py: two nodes with systemd, an
 application with a check and a mirrored folder, and PostgreSQL. Nobody asks them anything during the measurement.
@@ -22,19 +22,22 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+import earlier
 import labs
-from quiet_site import ROOT, release_beside, site
+from quiet_site import both_sites
 
+from agents.common.former_paths import find_successor
 from crm.shell.lab.client import ask
 from crm.shell.lab.layout import Lab
 
-MAX_CPU_RATIO = 0.5
+MAX_CPU_RATIOS = {"f46240c8": 0.5}
+"""0.5.0 has halved the time of 0.4.0. Beside any other release, the usual limit holds."""
 MAX_FSYNCS_A_DAY = 1000
 DAY_S = 24 * 3600
 CALLS = ("fsync", "fdatasync", "syncfs")
 CHILDREN = "agents and checks"
 SERVER = "PostgreSQL itself"
-_PROGRAM = re.compile(r"-m\0((?!crm\.lab)(?:crm|agents|messaging)[\w.]*)\0|from (agents\.\w+\.keeper) import")
+_PROGRAM = re.compile(r"-m\0((?!crm\.shell\.lab)(?:crm|agents|messaging)[\w.]*)\0|from (agents\.[\w.]+\.keeper) import")
 
 
 class Cost(NamedTuple):
@@ -51,7 +54,8 @@ def programs(lab: Lab, node: str) -> dict[int, str]:
     for pid in ask(lab, "pids", node=node)["pids"]:
         with suppress(OSError):
             if match := _PROGRAM.search(Path(f"/proc/{pid}/cmdline").read_text()):
-                found[pid] = match[1] or match[2]
+                module = match[1] or match[2]
+                found[pid] = find_successor(module) or module  # Both releases then share a row.
             elif Path(f"/proc/{pid}/comm").read_text() == "postgres\n":
                 found[pid] = SERVER
     return found
@@ -105,14 +109,14 @@ def flushes(cost: Cost, seconds: float) -> tuple[float, float]:
 
 
 def show(node: str, old: Cost, new: Cost, seconds: float) -> None:
-    print(f"{node:<26}{'CPU s/hour':>12}{'earlier':>9}{'MiB':>7}{'earlier':>9}  calls")
+    print(f"{node:<38}{'CPU s/hour':>12}{'earlier':>9}{'MiB':>7}{'earlier':>9}  calls")
     hours = seconds / 3600
     for name in sorted({*old.cpu_s, *new.cpu_s, *new.pss_mib}):
         calls = ", ".join(f"{count} {call}" for (each, call), count in new.calls.items() if each == name and count)
         cpu = f"{new.cpu_s[name] / hours:>12.1f}{old.cpu_s[name] / hours:>9.1f}"
-        print(f"  {name:<24}{cpu}{new.pss_mib[name]:>7.1f}{old.pss_mib[name]:>9.1f}  {calls}")
+        print(f"  {name:<36}{cpu}{new.pss_mib[name]:>7.1f}{old.pss_mib[name]:>9.1f}  {calls}")
     cpu = f"{own(new.cpu_s) / hours:>12.1f}{own(old.cpu_s) / hours:>9.1f}"
-    print(f"  {'Vigil':<24}{cpu}{own(new.pss_mib):>7.1f}{own(old.pss_mib):>9.1f}")
+    print(f"  {'Vigil':<36}{cpu}{own(new.pss_mib):>7.1f}{own(old.pss_mib):>9.1f}")
     probes, others = flushes(new, seconds)
     print(f"  fsyncs a day: {others:.0f}, and {probes:.0f} of probes; earlier {sum(flushes(old, seconds)):.0f}")
 
@@ -121,11 +125,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=900)
     parser.add_argument("--settle", type=float, default=720, help="seconds between the set-up and the measurement")
-    parser.add_argument("--release", default="f46240c8")
+    parser.add_argument("--release", default=earlier.LAST_RELEASE)
     options = parser.parse_args()
     with ExitStack() as stack:
-        codes = {"old": stack.enter_context(release_beside(options.release)), "new": ROOT}
-        sites = {name: stack.enter_context(site(name, code)) for name, code in codes.items()}
+        sites = stack.enter_context(both_sites(options.release))
         time.sleep(options.settle)
         nodes = sites["new"].nodes
         with ExitStack() as measuring:
@@ -137,8 +140,9 @@ def main() -> int:
         show(node, old, new, options.seconds)
     used = {name: sum(own(each.cpu_s) for each in both) for name, both in costs.items()}
     ratio, most = used["new"] / used["old"], max(flushes(each, options.seconds)[1] for each in costs["new"])
-    print(f"CPU time of both nodes: {ratio:.2f} of that of {options.release} (limit {MAX_CPU_RATIO})")
-    return int(ratio > MAX_CPU_RATIO or most > MAX_FSYNCS_A_DAY)
+    limit = MAX_CPU_RATIOS.get(options.release, earlier.MAX_RATIO)
+    print(f"CPU time of both nodes: {ratio:.2f} of that of {options.release} (limit {limit})")
+    return int(ratio > limit or most > MAX_FSYNCS_A_DAY)
 
 
 if __name__ == "__main__":

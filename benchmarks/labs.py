@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterable
@@ -98,7 +97,7 @@ def configure(lab: Lab, template: str, **further: str) -> None:
         prefix=layout.PREFIX,
         **further,
     )
-    command = [sys.executable, "-m", "crm.shell.main", "configure", "load", "update", "-"]
+    command = [lab.python, "-P", "-m", "crm.shell.main", "configure", "load", "update", "-"]
     done = cluster.run(lab, lab.nodes[0], command, input=text, text=True, capture_output=True)
     if done.returncode:
         raise SystemExit(f"the configuration is refused: {done.stderr}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows that the checks raise no finding on a healthy site, and measures their CPU time beside an earlier release.
 
-Usage, as root: python benchmarks/quiet_site.py [--minutes 20] [--release a04808ec]
+Usage, as root: python benchmarks/quiet_site.py [--minutes 20] [--release b0a18f53]
 
 Two labs run at the same time, one with each version. Each has two nodes with systemd, an application with a check and
 a mirrored folder, and PostgreSQL. The checks have their default intervals. In the second half, busy loops use all
@@ -14,7 +14,6 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import shutil
 import subprocess
 import sys
 import time
@@ -23,6 +22,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+import earlier
 import labs
 
 from agents.common.ipc.errors import ApiError
@@ -32,8 +32,6 @@ from crm.shell.lab import cluster
 from crm.shell.lab.client import ask
 from crm.shell.lab.layout import SUBNET, Isolation, Lab, TieBreaker, Timers
 
-ROOT = Path(__file__).resolve().parents[1]
-MAX_RATIO = 1.1
 SHOWN_S = 0.1
 LOOK_S = 5
 SET_UP_S = 300
@@ -55,24 +53,23 @@ crm protect shop --ip {SUBNET}.100 --check http://localhost:8080/ --folder /srv/
 
 
 @contextmanager
-def release_beside(commit: str) -> Iterator[Path]:
-    """Enter a new folder for labs, and yield the code of a commit in it."""
-    home = labs.own_home()
-    try:
-        home.chmod(0o755)
-        os.chdir(home)  # Python would prefer the code in the current folder.
-        archive = ["git", "archive", "--prefix=code/", commit, "crm", "messaging", "agents", "fencing"]
-        subprocess.run(["tar", "-x"], input=subprocess.check_output(archive, cwd=ROOT), check=True)
-        yield home / "code"
-    finally:
-        shutil.rmtree(home, ignore_errors=True)
+def both_sites(commit: str) -> Iterator[dict[str, Lab]]:
+    """Yield the sites "old" and "new"."""
+    labs.own_home().chmod(0o755)
+    with earlier.pythons(commit) as pythons, site("old", python=pythons[earlier.EARLIER]) as old, site("new") as new:
+        yield {"old": old, "new": new}
 
 
 @contextmanager
-def site(name: str, code: Path, timers: Timers = TIMERS) -> Iterator[Lab]:
-    os.environ["PYTHONPATH"] = str(code)
+def site(name: str, timers: Timers = TIMERS, python: str = sys.executable) -> Iterator[Lab]:
     lab, _ = cluster.plan(
-        name, nodes=2, tie_breaker=TieBreaker.PING, isolation_wanted=Isolation.MACHINE, timers=timers, systemd=True
+        name,
+        nodes=2,
+        tie_breaker=TieBreaker.PING,
+        isolation_wanted=Isolation.MACHINE,
+        timers=timers,
+        systemd=True,
+        python=python,
     )
     cluster.up(lab)
     try:
@@ -83,8 +80,6 @@ def site(name: str, code: Path, timers: Timers = TIMERS) -> Iterator[Lab]:
             if done.returncode:
                 raise SystemExit(f"the set-up of {name} has failed: {done.stdout}{done.stderr}")
         cluster.wait_for(lambda: not findings(lab), SET_UP_S, f"{name} is not healthy")
-        if f"{code}/agents" not in cluster.run(lab, "n1", ["ps", "-eww", "e"], text=True, capture_output=True).stdout:
-            raise SystemExit(f"{name} does not run the agents of {code}")
         yield lab
     finally:
         cluster.down(name)
@@ -131,11 +126,10 @@ def watch(sites: Mapping[str, Lab], seconds: float, found: Mapping[str, set[str]
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--minutes", type=float, default=20)
-    parser.add_argument("--release", default="a04808ec")
+    parser.add_argument("--release", default=earlier.LAST_RELEASE)
     options = parser.parse_args()
     with ExitStack() as stack:
-        codes = {"old": stack.enter_context(release_beside(options.release)), "new": ROOT}
-        sites = {name: stack.enter_context(site(name, code)) for name, code in codes.items()}
+        sites = stack.enter_context(both_sites(options.release))
         found: dict[str, set[str]] = {name: set() for name in sites}
         idle = watch(sites, options.minutes * 30, found)
         for _ in os.sched_getaffinity(0):
@@ -146,7 +140,7 @@ def main() -> int:
         old, new = used["old"], used["new"]
         print(f"{title}: {new:.1f} s of CPU, {options.release} {old:.1f} s, ratio {new / old:.2f}")
     print(f"findings: {len(found['new'])}, {options.release} {len(found['old'])}")
-    return int(bool(found["new"]) or both["new"] > MAX_RATIO * both["old"])
+    return int(bool(found["new"]) or both["new"] > earlier.MAX_RATIO * both["old"])
 
 
 if __name__ == "__main__":

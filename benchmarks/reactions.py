@@ -2,7 +2,7 @@
 """Measures how soon the cluster reacts: to a failed monitor, to `standby`, to the loss of a node, and to the loss of
 the node that is DC.
 
-Usage: python benchmarks/reactions.py [--runs 5]
+Usage: python benchmarks/reactions.py [--runs 5] [--release]
 
 Three nodes of machine isolation with fencing; `svc` is an `ocf:vigil:Dummy` with a monitor every second, `addr` an
 address that goes with it. All nodes share one monotonic clock, so times are differences of `mono_ms` in the nodes'
@@ -17,9 +17,10 @@ import contextlib
 import statistics
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
+import earlier
 import labs
 from labs import configure
 
@@ -46,7 +47,7 @@ class Rehearsal:
             return client.call(method, **parameters)
 
     def crm(self, node: str, *words: str, text: str | None = None) -> None:
-        command = [sys.executable, "-m", "crm.shell.main", *words]
+        command = [self.lab.python, "-P", "-m", "crm.shell.main", *words]
         done = cluster.run(self.lab, node, command, input=text, text=True, capture_output=True)
         if done.returncode:
             raise SystemExit(f"crm {' '.join(words)}: {done.stderr}")
@@ -132,6 +133,15 @@ class Rehearsal:
         return float(end["mono_ms"] - began)
 
 
+REACTIONS: dict[str, Callable[[Rehearsal], tuple[float, ...]]] = {
+    "failed monitor to restarted service": Rehearsal.monitor_fails,
+    "standby to the address on another node": Rehearsal.standby,
+    "power cut of a node to the service on another": lambda run: (run.loss(of_dc=False),),
+    "power cut of the DC to the service on another": lambda run: (run.loss(of_dc=True),),
+}
+"""Each returns its time, and then the agents' share of it if that is known."""
+
+
 def line(what: str, times: list[float], agents: list[float] | None = None) -> None:
     text = (
         f"{what}: median {statistics.median(times):.0f} ms, "
@@ -143,15 +153,15 @@ def line(what: str, times: list[float], agents: list[float] | None = None) -> No
 
 
 @contextlib.contextmanager
-def three_nodes(name: str, stonith_action: str) -> Iterator[Rehearsal]:
+def three_nodes(name: str, stonith_action: str, python: str = sys.executable) -> Iterator[Rehearsal]:
     """Yield an idle lab with CONFIGURATION, and take it down afterwards."""
-    labs.own_home()
     lab, _ = cluster.plan(
         name,
         nodes=3,
         tie_breaker=TieBreaker.NONE,
         isolation_wanted=Isolation.MACHINE,
         timers=Timers(keepalive_ms=200, warntime_ms=600, deadtime_ms=1000, initdead_ms=3000),
+        python=python,
     )
     cluster.up(lab)
     try:
@@ -167,17 +177,21 @@ def three_nodes(name: str, stonith_action: str) -> Iterator[Rehearsal]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=5)
+    earlier.add_option(parser)
     options = parser.parse_args()
-    with three_nodes("react", "off") as run:
-        failures = [run.monitor_fails() for _ in range(options.runs)]
-        line("failed monitor to restarted service", [each[0] for each in failures], [each[1] for each in failures])
-        moves = [run.standby() for _ in range(options.runs)]
-        line("standby to the address on another node", [each[0] for each in moves], [each[1] for each in moves])
-        other = [run.loss(of_dc=False) for _ in range(options.runs)]
-        line("power cut of a node to the service on another", other)
-        dc = [run.loss(of_dc=True) for _ in range(options.runs)]
-        line("power cut of the DC to the service on another", dc)
-    return 0
+    labs.own_home()
+    with earlier.pythons(options.release) as pythons, contextlib.ExitStack() as stack:
+        runs = {name: stack.enter_context(three_nodes(name, "off", python)) for name, python in pythons.items()}
+        times: dict[str, dict[str, list[float]]] = {name: {} for name in runs}
+        for what, react in REACTIONS.items():
+            rounds = [{name: react(run) for name, run in runs.items()} for _ in range(options.runs)]
+            for name in runs:
+                times[name][what] = [each[name][0] for each in rounds]
+                agents = [ms for each in rounds for ms in each[name][1:]]
+                line(what if name == earlier.NOW else f"{what}, {name}", times[name][what], agents or None)
+    if not options.release:
+        return 0
+    return int(earlier.compare(times[earlier.NOW], times[earlier.EARLIER], options.release))
 
 
 if __name__ == "__main__":

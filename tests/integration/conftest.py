@@ -12,6 +12,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -313,6 +314,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
         forgetting_disks: bool = False,
         second_link: bool = False,
         provider: ProviderName | None = None,
+        python: str = sys.executable,
         kind: type[LabCluster] = LabCluster,
     ) -> LabCluster:
         lab, _ = cluster.plan(
@@ -330,6 +332,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
             forgetting_disks=forgetting_disks,
             second_link=second_link,
             provider=provider,
+            python=python,
         )
         each = kind(lab)
         made.append(each)

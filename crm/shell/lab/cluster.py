@@ -60,6 +60,7 @@ def plan(
     forgetting_disks: bool = False,
     second_link: bool = False,
     provider: ProviderName | None = None,
+    python: str = sys.executable,
 ) -> tuple[Lab, str]:
     """Return the description of a new lab, and the reason for its kind of isolation. Nothing is created yet."""
     layout.check_name(name)
@@ -100,6 +101,7 @@ def plan(
         forgetting_disks=forgetting_disks,
         second_link=second_link,
         provider=provider,
+        python=python,
     )
     layout.check_paths(lab)
     return lab, verdict.reason
@@ -259,7 +261,7 @@ def enter(lab: Lab, node: str) -> tuple[list[str], dict[str, str]]:
     if state["power"] != "on" or state["pid"] is None:
         raise LabError(f"{node} is off (crm lab power-on {node})")
     environment = os.environ | lab.environment(node) | {"VIGIL_NODE": node}
-    environment["PATH"] = f"{Path(sys.executable).parent}:{environment.get('PATH', '')}:/usr/sbin:/sbin"
+    environment["PATH"] = f"{Path(lab.python).parent}:{environment.get('PATH', '')}:/usr/sbin:/sbin"
     if lab.isolation is Isolation.PROCESS:
         return [], environment
     user = ["--user", "--preserve-credentials"] if lab.rootless else []

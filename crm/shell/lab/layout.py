@@ -27,6 +27,7 @@ import dataclasses
 import json
 import os
 import re
+import sys
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
@@ -122,6 +123,8 @@ class Lab:
     """True if heartbeats also use the network of the power switch."""
     provider: ProviderName | None = None
     """The provider whose mock controls the network and the power."""
+    python: str = sys.executable
+    """The interpreter of the installation of Vigil that the nodes run. It can have another release than the lab."""
 
     @property
     def machines(self) -> tuple[str, ...]:
@@ -333,6 +336,7 @@ def load(name: str) -> Lab:
             forgetting_disks=bool(data.get("forgetting_disks")),
             second_link=bool(data.get("second_link")),
             provider=ProviderName(data["provider"]) if data.get("provider") else None,
+            python=str(data.get("python", sys.executable)),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise LabError(f"{path} is damaged ({error!r}); crm lab down --name {name} removes the lab") from None

@@ -188,6 +188,7 @@ class MachineNode:
                 "crm.shell.lab.node_init",
                 *arguments,
                 *files,
+                *("--python", lab.python),
                 stdin=subprocess.DEVNULL,
                 stdout=console,
                 stderr=console,

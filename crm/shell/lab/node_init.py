@@ -83,7 +83,8 @@ def same_as_the_host(arguments: argparse.Namespace) -> list[str]:
     """Return the folders that host and node share: the lab's, the programs, and the agents under development."""
     lab = Path(arguments.keeper).parent
     agents = [folder for folder in os.environ.get("VIGIL_OCF_PATH", "").split(":") if folder]
-    return [str(lab), *map(str, disk.programs()), *agents]
+    other_installation = [] if arguments.python == sys.executable else [str(Path(arguments.python).parents[1])]
+    return [str(lab), *map(str, disk.programs()), *other_installation, *agents]
 
 
 def bring_network_up(cables: list[dict[str, Any]]) -> None:
@@ -160,7 +161,7 @@ class Init:
 
     def _start(self, module: str, *arguments: str) -> subprocess.Popen[bytes]:
         log = os.open(self.arguments.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-        command = [sys.executable, "-m", module, *arguments]
+        command = [self.arguments.python, "-m", module, *arguments]
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         os.close(log)
         return process
@@ -235,6 +236,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     for name in ("keeper", "node", "config", "log", "hosts"):
         parser.add_argument(f"--{name}", required=True)
+    parser.add_argument("--python", default=sys.executable, help="the interpreter that runs Vigil")
     parser.add_argument("--disk", default="")
     parser.add_argument("--state", type=Path, help="the disk forgets, and holds this STATE_DIR")
     parser.add_argument("--quorum-disk", nargs=2, metavar=("PATH", "DESCRIPTOR"), help="the quorum disk can fail")
@@ -260,7 +262,7 @@ def main() -> None:
         kept = ("VIGIL_RUN_DIR", "VIGIL_LAB_SHARED", "VIGIL_OCF_PATH", "VIGIL_FENCE_PATH", "PYTHONPATH", "PATH")
         environment = {name: os.environ[name] for name in kept if name in os.environ}
         console = _console(arguments.console) if arguments.console else ()
-        systemd_init.hand_over(init.keeper, arguments.config, arguments.log, environment, console)
+        systemd_init.hand_over(init.keeper, arguments.python, arguments.config, arguments.log, environment, console)
     init.run()
 
 

@@ -55,6 +55,7 @@ class ProcessNode:
                 "crm.shell.lab.node_init",
                 *arguments,
                 *files,
+                *("--python", lab.python),
                 stdin=subprocess.DEVNULL,
                 stdout=console,
                 stderr=console,

@@ -14,7 +14,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -100,14 +99,19 @@ def leave(paths: tuple[Path, ...]) -> None:
 
 
 def hand_over(
-    keeper: socket.socket, config: str, log: str, environment: Mapping[str, str], console: Sequence[str] = ()
+    keeper: socket.socket,
+    python: str,
+    config: str,
+    log: str,
+    environment: Mapping[str, str],
+    console: Sequence[str] = (),
 ) -> NoReturn:
     """Replace this process with systemd. A child process takes over the connection to the keeper.
 
     `console`: module and arguments of the web console, if the node has one.
     """
     _prepare()
-    _write_units(config, log, environment, console)
+    _write_units(python, config, log, environment, console)
     if os.fork() == 0:
         for number in (signal.SIGTERM, signal.SIGCHLD, signal.SIGALRM):
             # At a shutdown, systemd waits for every process that ignores its signals.
@@ -144,11 +148,11 @@ def _prepare() -> None:
         subprocess.run((create, "--create", "--boot", *without), check=False, capture_output=True)
 
 
-def _write_units(config: str, log: str, environment: Mapping[str, str], console: Sequence[str]) -> None:
+def _write_units(python: str, config: str, log: str, environment: Mapping[str, str], console: Sequence[str]) -> None:
     def write(unit: str, text: str, *words: str) -> None:
         lines = []
         for line in text.splitlines():
-            lines.append(f"ExecStart={sys.executable} -m {' '.join(words)}" if line.startswith("ExecStart=") else line)
+            lines.append(f"ExecStart={python} -m {' '.join(words)}" if line.startswith("ExecStart=") else line)
             if line == "[Service]":
                 lines += [f"StandardOutput=append:{log}", f"StandardError=append:{log}"]
                 lines += [

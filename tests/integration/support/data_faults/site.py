@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
@@ -137,11 +138,13 @@ def built(
     interval_s: float = INTERVAL_S,
     forgets: bool = True,
     second_link: bool = False,
+    python: str = sys.executable,
 ) -> Iterator[Site]:
     """Yield a fenced cluster with the database, whose clients have begun. `limit_s`: the time for each wait.
 
     `forgets`: the disks forget what was not synced. The nodes then do not wait for the host's disk, because the host
     does not lose its power. Otherwise they use the host's disk, like the peers of a benchmark.
+    `python`: as in `Lab`.
     """
     with make_labs() as make:
         tie_breaker = TieBreaker.PING if nodes == 2 else TieBreaker.NONE
@@ -152,6 +155,7 @@ def built(
             power_on=False,
             forgetting_disks=forgets,
             second_link=second_link,
+            python=python,
         )
         room = lab.lab
         for node in room.nodes:
