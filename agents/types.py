@@ -223,6 +223,8 @@ class OperationResult:
     run_ms: int = 0
     lapse: Lapse | None = field(default=None, compare=False)
     """Only a failed monitor has one. The executor adds it, unless the check has watched the service for longer."""
+    lasts_ms: int = field(default=0, compare=False)
+    """For so long a monitor need not be repeated, because an event would tell of any other result."""
 
     @property
     def ok(self) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from xml.etree import ElementTree
 
 from agents.common.formats import replication_lag, replication_record
@@ -26,6 +26,9 @@ from agents.keeper.clock import Clock
 from agents.keeper.facts import Report
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import AgentFailure
+
+if TYPE_CHECKING:
+    from agents.common.ipc.client import Question
 
 TIMEOUT_S: Final = 10.0
 LINKS_S: Final = 1.0
@@ -89,9 +92,14 @@ class View(NamedTuple):
 
 
 class Cluster:
-    """Each method can raise NotNow."""
+    """Each method can raise NotNow.
+
+    `stamp` is the same for two views that differ in nothing that a keeper acts on. It is empty if the daemon has not
+    answered, or is too old to tell of changes.
+    """
 
     def __init__(self, given: CommonParameters, client: Client | None = None, clock: Clock | None = None) -> None:
+        self.stamp = ""
         self._clock = clock or Clock()
         self._given = given
         self._client = client or Client(timeout_s=TIMEOUT_S)
@@ -103,6 +111,7 @@ class Cluster:
         self._known_hosts: links.Hosts | None = None
 
     def view(self) -> View:
+        self.stamp = ""
         answer, self._known_hosts = self._everything(), None
         membership, values, version = answer["membership"], answer["values"], answer["version"]
         text = _value_in(answer["xml"], self._set, self._property)
@@ -116,7 +125,24 @@ class Cluster:
         own = values.get(self._given.node, {})
         view = View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
         void = stored is None or replication_record.VOID in text.split()
-        return view._replace(maintenance=self._is_in_maintenance(version), void=void, values=values)
+        maintenance = self._is_in_maintenance(version)
+        self.stamp = answer.get("stamp", "")
+        return view._replace(maintenance=maintenance, void=void, values=values)
+
+    def await_change(self) -> Question:
+        """Return a request that ends as soon as the last view is outdated, or the daemon has ended."""
+        known = {"stamp": self.stamp, "maintenance": self._maintenance[1]}
+        try:
+            with privileged():
+                return self._client.ask_aside("keeper.await", resource=self._given.instance, **known)
+        except ApiError as error:
+            raise NotNow(error.message) from None
+
+    def has_other_links(self) -> bool:
+        """Return whether a link was cut or repaired since the last `usable_addresses`."""
+        before = self.cut_addresses()
+        self.usable_addresses()
+        return before != self.cut_addresses()
 
     def _everything(self) -> Any:
         """Return the answer to `keeper.view`."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from agents.common.formats import monitor_result
 from agents.common.formats.monitor_result import MonitorResult
-from agents.common.formats.replication_record import COPY_ANEW, RESTORE, TAKE_OVER, Condition
+from agents.common.formats.replication_record import COPY_ANEW, RESTORE, TAKE_OVER, Condition, ReplicationRecord
 from agents.keeper import decision_log, rules, stale_record
 from agents.keeper.account import privileged, urgent
 from agents.keeper.clock import Clock
@@ -23,6 +23,7 @@ from agents.keeper.facts import Copy, Report, Stage
 from agents.keeper.files import DECIDED, Notebook
 from agents.keeper.loop import BUSY_S, CALM_S, Loop
 from agents.keeper.parameters import CommonParameters
+from agents.keeper.rest import Lookout, Rest
 from agents.keeper.rules import Knowledge
 from agents.sdk import AgentFailure, Misconfigured, State
 
@@ -39,6 +40,8 @@ ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
 UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED, Condition.RECOVERING)
+SETTLED: Final = (Condition.ENTITLED, Condition.WITNESS, Condition.READER)
+"""The conditions in which a keeper may rest."""
 NOT_YET_WRITABLE: Final = "the promotion has not ended"
 """Value of `agents.common.formats.replication_record.HELD` while a promotion waits."""
 SLOW_PROMOTION_S: Final = 1.0
@@ -57,19 +60,27 @@ class DatabaseKeeper(Loop):
     """`_awaited`: what a slow promotion waits for; empty if there is none. `_own_ballot`: that of its election."""
 
     def __init__(
-        self, given: CommonParameters, cluster: Cluster, notebook: Notebook, clock: Clock, log: Callable[[str], None]
+        self,
+        given: CommonParameters,
+        cluster: Cluster,
+        notebook: Notebook,
+        clock: Clock,
+        log: Callable[[str], None],
+        lookout: Lookout,
     ) -> None:
         super().__init__(clock, log)
         self._given = given
         self._me = given.node
         self._cluster = cluster
         self._notebook = notebook
+        self._rest = Rest(clock, cluster, lookout)
         self._checks: HttpChecks | None = None
         self._refusal: MonitorResult | None = None
         self._trouble = self._awaited = self._own_ballot = ""
         self._pending: _Pending | None = None
         self._given_up: MonitorResult | None = None
         self._situation: object = None
+        self._told: tuple[Knowledge, Condition] | None = None
         self._comparison = Comparison(self._me)
         self._changed_s = self._clock.steady_s()
 
@@ -86,10 +97,46 @@ class DatabaseKeeper(Loop):
     @abstractmethod
     def _publish(self, view: View, known: Knowledge) -> None: ...
 
+    @abstractmethod
+    def _give_verdict(self) -> None: ...
+
+    @abstractmethod
+    def _quiet_state(self, record: ReplicationRecord) -> object:
+        """Return what the last round has seen of a sound copy; None if the next rounds have work to do."""
+
+    @abstractmethod
+    def _after_rest(self, *, is_asked: bool) -> None:
+        """Note that all was well until now. `is_asked`: a request of the agent waits."""
+
     def _pause(self, requests: int) -> set[int]:
-        pause_s = BUSY_S if self._clock.steady_s() < self._changed_s + EAGER_S else CALM_S
+        is_eager = self._clock.steady_s() < self._changed_s + EAGER_S
         server = self._watched()  # The connection becomes readable when the server ends.
-        return self._clock.wait([requests, *([server.fileno()] if server else [])], pause_s)
+        descriptors = [requests, *([server.fileno()] if server else [])]
+        has_work = is_eager or not server or self._trouble or self._refusal or self._pending or self._given_up
+        known, condition = self._told or (None, None)
+        record = known.record if known and known.source and condition in SETTLED and not has_work else None
+        is_due = self._rest.is_due(record and self._quiet_state(record))
+        obstacle = self._rest.obstacle
+        self._decide(
+            "rest", obstacle, lambda: obstacle and f"the keeper cannot rest, and needs more CPU time: {obstacle}"
+        )
+        if not is_due:
+            return self._clock.wait(descriptors, BUSY_S if is_eager else CALM_S)
+        ready = self._rest.take(descriptors, self._still_serves)
+        self._after_rest(is_asked=requests in ready)
+        self._give_verdict()  # The round or the request gets its whole time.
+        return ready
+
+    def _still_serves(self) -> bool:
+        """Renew the answer for load balancers after a good glance. As in a round, the daemon has to answer, too."""
+        if self._checks is None:
+            return True
+        stamp = self._cluster.stamp
+        with suppress(AgentFailure):
+            self._cluster.view()
+        if is_same := self._cluster.stamp == stamp:
+            self._checks.show(self._checks.seen)
+        return is_same
 
     def _serving(self) -> AbstractContextManager[None]:
         return urgent()
@@ -117,6 +164,7 @@ class DatabaseKeeper(Loop):
             seen = decision_log.of_copy(self._me, known, self._notebook.notes, copy, view.reports)
             return f"{DECIDED}{self._me} is {condition}, with the score {score}: {seen}"
 
+        self._told = known, condition
         self._decide("condition", (condition, score, known.record), reason)
 
     def _report(self, view: View, known: Knowledge, condition: Condition, copy: Copy) -> Report:

@@ -75,6 +75,10 @@ class ExitWatch:
                 _log.warning("a crash of %s is noticed only by its next monitor: %s", resource, error)
             self._refused = True
 
+    def has_process(self, resource: str) -> bool:
+        """Return whether a process of the resource is watched, and has not ended."""
+        return resource in self._pidfds
+
     def forget(self, resource: str) -> None:
         self._links.pop(resource, None)
         self._parts.pop(resource, None)

@@ -4,6 +4,9 @@ Theory of operation. These monitors only read a keeper's verdict, or ask a URL. 
 as much. Only good news are given here. In each other case the agent runs, so it alone reports failures, and repairs. It
 gets what a check has already found, so a failure is noticed no later.
 
+A keeper's verdict is not even read at each interval. A new verdict and the end of the keeper are events
+(`agents.runner.input_watch`, `agents.runner.exit_watch`), so the result lasts until the verdict expires.
+
 An agent that is traced, or that a file of the same name replaces, always runs.
 """
 
@@ -27,9 +30,10 @@ from agents.runner.command import Command, too_slow
 from agents.runner.paths import ENV_RSCTMP, SHIPPED_OCF
 from agents.types import ExecStatus, Lapse, OcfCode, Operation, OperationResult
 
-_KEPT: Final = frozenset(
-    str(SHIPPED_OCF / each.type) for each in (known_agents.POSTGRESQL, known_agents.MARIADB, known_agents.FOLDERS)
-)
+MAX_LASTING_S: Final = 30
+"""The longest time between two monitors of a keeper, in case an event is lost."""
+KEEPERS: Final = (known_agents.POSTGRESQL, known_agents.MARIADB, known_agents.FOLDERS)
+_KEPT: Final = frozenset(str(SHIPPED_OCF / each.type) for each in KEEPERS)
 _CHECK: Final = str(SHIPPED_OCF / "ServiceCheck")
 
 
@@ -62,11 +66,13 @@ def _state_file(operation: Operation, prepared: Command) -> Path:
 def _ask_keeper(operation: Operation, environment: Mapping[str, str]) -> OperationResult | None:
     """Do the same as `keeper.sh`."""
     files = f"{environment[ENV_RSCTMP]}/{operation.agent.type}-{operation.resource.partition(':')[0]}"
-    found = monitor_result.of_living(Path(f"{files}.verdict"))
+    found, left_s = monitor_result.with_time_left(Path(f"{files}.verdict"))
     if found is None or found.code not in (OcfCode.OK, OcfCode.RUNNING_PROMOTED) or Path(f"{files}.news").exists():
         return None
     password = Path(f"{files}.password").read_text(encoding="utf-8")
-    return OperationResult(found.code) if password == f"{environment.get('OCF_RESKEY_password', '')}\n" else None
+    if password != f"{environment.get('OCF_RESKEY_password', '')}\n":
+        return None
+    return OperationResult(found.code, lasts_ms=int(min(left_s, MAX_LASTING_S) * 1000))
 
 
 def _is_ordinary(state: Path) -> bool:

@@ -4,6 +4,7 @@ As in `agents.runner.exit_watch`, the news is only a reason to run a monitor.
 
 * ocf:vigil:Notify reads an address or a file, links, and the files with the results of checks.
 * ocf:vigil:TrackFile reads files. Their folders are watched, because files are often replaced.
+* The agents with a keeper read its verdict and its news.
 """
 
 from __future__ import annotations
@@ -18,10 +19,12 @@ from typing import Final
 
 from agents.common.linux import inotify
 from agents.common.net.link_events import LinkEvents
+from agents.runner.inline_monitors import KEEPERS
 from agents.types import AgentId
 
 _NOTIFY: Final = AgentId("ocf", "vigil", "Notify")
 _TRACK_FILE: Final = AgentId("ocf", "vigil", "TrackFile")
+_KEPT: Final = frozenset(AgentId("ocf", "vigil", each.type) for each in KEEPERS)
 _CHANGES: Final = inotify.CLOSE_WRITE | inotify.MOVED_TO | inotify.MOVED_FROM | inotify.DELETE
 
 
@@ -41,6 +44,9 @@ class InputWatch:
         if agent == _TRACK_FILE:
             entries = parameters.get("files", "").split(";")
             self._watch_files(resource, [Path(" ".join(each.split()[1:])) for each in entries])
+        elif agent in _KEPT:
+            files = f"{agent.type}-{resource.partition(':')[0]}"
+            self._watch_files(resource, [self._rsctmp / f"{files}.{each}" for each in ("verdict", "news")])
         elif agent == _NOTIFY:
             checks = (self._rsctmp / f"Check-{each.partition(':')[0]}" for each in parameters.get("checks", "").split())
             self._watch_files(resource, [*checks, Path(parameters.get("file", ""))])
@@ -49,6 +55,10 @@ class InputWatch:
                 self._network.watch(
                     resource, parameters.get("links", ""), ip_address(address).packed if address else b""
                 )
+
+    def has_files(self, resource: str) -> bool:
+        """Return whether all files of a resource are watched."""
+        return resource in self._paths
 
     def forget(self, resource: str) -> None:
         self._paths.pop(resource, None)
@@ -80,7 +90,7 @@ class InputWatch:
 
     def _on_files(self, descriptor: int) -> None:
         events = {(folder, name) for folder, name, _ in inotify.read(descriptor)}
-        if not all(name for _, name in events):  # A folder has gone.
+        if is_unsure := not all(name for _, name in events):  # A folder has gone, or the kernel has dropped events.
             self._paths.clear()
-        for resource in [name for name, files in self._files.items() if files & events]:
+        for resource in [name for name, files in self._files.items() if is_unsure or files & events]:
             self._changed(resource)

@@ -5,7 +5,7 @@
 
 The keeper is real, with its loop and its pauses. Each has a thread, but only one thread runs at a time, and time passes
 only while all keepers wait. The policy promotes any node with a score, as constraints could. Clients write in bursts,
-so faults strike both busy and idle servers.
+so faults strike both busy and idle servers. In the histories from `SLEEPY` on, they strike when all keepers rest.
 """
 
 import json
@@ -21,22 +21,28 @@ from unittest import mock
 
 import keeper_cluster
 from keeper_cluster import NAMES, Broken, Killed
-from postgresql_servers import Machine, SimulatedRepairs, SimulatedServer, Thread
+from postgresql_servers import Machine, SimulatedAlarms, SimulatedRepairs, SimulatedServer, Thread
 
 from agents.common.formats import monitor_result, replication_record
+from agents.common.formats.replication_record import Condition
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.databases.postgresql import instance, write_probe
+from agents.databases.postgresql import instance, lookout, write_probe
 from agents.databases.postgresql.keeper import Keeper
 from agents.databases.postgresql.parameters import Parameters
 from agents.keeper import database_keeper
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster
+from agents.keeper.loop import CALM_S
+from agents.keeper.rest import POLL_S
 from agents.keeper.rules import NEVER
 from agents.sdk import State
 
 STEP_S, DEADTIME_S, MONITOR_S = 1 / 16, 1.0, 1.0
 FAULTS_S, HEALING_S, ACTION_S = 60, 90, 60
+SLEEPY, SLEEPY_FAULTS_S = 10_000, 200
+RESTING_S = 20
+"""The time within which the keepers of a whole site rest, if no client writes."""
 WHOLE_S = 2
 """The mean time until a fault strikes a whole site."""
 NOTICE_S = {"ended": 0.25, "backends": 11, "postmaster": 13}
@@ -76,6 +82,7 @@ class Life(Clock):
         self.world, self.node, self.path = world, node, str(world.home / "crm.sock")
         self.until_s, self.descriptors, self.request, self.answer, self.error = 0.0, (), "", None, None
         self.is_killed = self.has_ended = False
+        self.question, self.known, self.round_due_s = None, None, math.inf
         self.server = SimulatedServer(node.machine, self)
         self.own_turn, self.worlds_turn = threading.Semaphore(0), threading.Semaphore(0)
         threading.Thread(target=self.run, daemon=True).start()
@@ -84,7 +91,9 @@ class Life(Clock):
         self.own_turn.acquire()
         try:
             self.check()
-            Keeper(self.server, Cluster(self.node.given, self, self)).run(self)
+            with mock.patch.object(lookout, "Alarms", lambda: SimulatedAlarms(self.node)):
+                keeper = Keeper(self.server, Cluster(self.node.given, self, self))
+            keeper.run(self)
         except Killed:
             pass
         except BaseException as error:  # The world raises it in the test's thread.
@@ -105,6 +114,17 @@ class Life(Clock):
     def is_watching(self):
         """Whether it pauses between two rounds, and has a connection to its server."""
         return self.is_asked in self.descriptors and bool(self.server.connection) and not self.request
+
+    @property
+    def is_resting(self):
+        return self.question in self.descriptors
+
+    def watch_rest(self):
+        """Require that a change ends the rest as soon as a round would have seen it, or else at the slow poll."""
+        if self.is_resting and self.known != self.world.facts_for(self.node):
+            self.round_due_s = min(self.round_due_s, self.world.now_s + (POLL_S if self.node.is_deaf else 0) + CALM_S)
+        is_late = self.is_resting and self.world.now_s > self.round_due_s
+        self.world.require(not is_late, "waking", f"{self.node.name} rests, although something has changed")
 
     def check(self):
         if self.is_killed:
@@ -148,8 +168,16 @@ class Life(Clock):
 
     # --- the daemon
 
+    def ask_aside(self, method, *, stamp, **_):
+        world, node = self.world, self.node
+        world.counts["rest"] += 1
+        self.question = lambda: not node.is_deaf and world.answer_to(node, "keeper.view", {})["stamp"] != stamp
+        return SimpleNamespace(fileno=lambda: self.question, close=lambda: None)
+
     def call(self, method, **given):
         self.check()
+        if method == "keeper.view":
+            self.known, self.round_due_s = self.world.facts_for(self.node), math.inf
         if method == "cib.apply":  # The members save the record, and the servers go on meanwhile.
             self.sleep(self.world.random.uniform(0, 0.2))
         answer = self.world.answer_to(self.node, method, given)
@@ -168,11 +196,13 @@ class Node:
     """`is_on`: it has power. `is_member`: the cluster takes it for alive. `due_s`: its next boot or start.
 
     `last_view`: what its daemon knew when it was cut off; None if it is not. `notice_s`: when a bad verdict is due.
+    `is_deaf`: the events for its keeper are lost.
     """
 
     def __init__(self, world, name, parameters):
         self.name, self.attributes, self.life = name, {}, None
         self.is_on = self.is_member = True
+        self.is_deaf = False
         self.due_s = self.off_s = self.writes_left = 0
         self.loses_answer, self.last_view, self.fenced_s, self.notice_s = False, None, math.inf, math.inf
         home = world.home / name
@@ -214,11 +244,12 @@ class World(keeper_cluster.Cluster):
         self.nodes["n1"].machine.create([(1, "initdb")], "shut down")
         self.lives, self.acknowledged, self.promoted, self.wants_move, self.were_all_seen = [], {}, None, False, True
         self.faults_until_s = self.writes_until_s = self.monitored_s = 0.0
-        self.last_write = None
+        self.last_write, self.is_sleepy, self.busy_s, self.blocked_s = None, seed >= SLEEPY, self.now_s, self.now_s
         # With all faults in each history, no primary would live long enough to drop a standby and take it back.
         self.faults, self.calm_s = self.random.sample(list(FAULTS), 6), self.random.choice((3, 6, 12))
 
     record = property(lambda self: replication_record.parse(self.stored))
+    cuts_until_s = property(lambda self: max(self.cuts.values(), default=0))
     is_pair = property(lambda self: len(self.nodes) == 2)
     is_agreed = property(lambda self: all(each.is_on and not each.last_view for each in self.members))
     is_quorate = property(lambda self: self.were_all_seen if self.is_pair else len(self.members) >= 2)
@@ -237,13 +268,20 @@ class World(keeper_cluster.Cluster):
             node.attributes[given["name"]] = given["value"] or ""
         membership = node.last_view["membership"] | {"group": [node.name], "quorate": self.is_pair, "view": -1}
         view = node.last_view | {"membership": membership, "values": {node.name: dict(node.attributes)}}
-        return membership if method == "membership" else view
+        return membership if method == "membership" else keeper_cluster.stamped(view)
+
+    def facts_for(self, node):
+        """Return what a keeper has to notice at once. A new stream is no fault, so a glance may find it."""
+        machine = node.machine
+        return self.answer_to(node, "keeper.view", {})["stamp"], len(machine.wal), machine.ended_streams
 
     # --- time
 
     def step(self):
         self.now_s += STEP_S
-        if self.now_s < self.faults_until_s:
+        if self.now_s < self.faults_until_s and self.is_sleepy:
+            self.disturb_rest()
+        elif self.now_s < self.faults_until_s:
             # A whole site has the most to lose, and the others need time to become whole.
             if self.random.random() < STEP_S / (WHOLE_S if self.is_whole() else self.calm_s):
                 self.strike()
@@ -254,6 +292,22 @@ class World(keeper_cluster.Cluster):
         for node in self.random.sample(list(self.nodes.values()), len(self.nodes)):
             self.step_node(node)
         self.watch()
+
+    def disturb_rest(self):
+        """Wait until all keepers rest. Then let a fault strike, or a client write, or both."""
+        if not self.is_whole() or self.cuts_until_s > self.now_s or self.now_s < self.writes_until_s:
+            self.busy_s = self.now_s
+        if all(each.life and each.life.is_resting for each in self.nodes.values()):
+            self.busy_s = self.now_s
+            if self.random.random() < STEP_S / 10:
+                for each in self.nodes.values():
+                    each.is_deaf = self.random.random() < 0.15
+                if self.random.random() < 0.9:
+                    self.strike()
+                if self.random.random() < 0.5:
+                    self.writes_until_s = self.now_s + self.random.uniform(0, 2)
+        limit_s = RESTING_S + (2 * POLL_S if any(each.is_deaf for each in self.nodes.values()) else 0)
+        self.require(self.now_s < self.busy_s + limit_s, "resting", "a keeper of an idle site does not rest")
 
     def write(self):
         """Let a client write to each server that takes writes, whoever has promoted it."""
@@ -413,13 +467,23 @@ class World(keeper_cluster.Cluster):
                 node.notice_s = math.inf
                 self.counts["notice"] += 1
             self.require(self.now_s <= node.notice_s, "notice", f"the verdict of {node.name} is still good")
+            if node.life:
+                node.life.watch_rest()
             if node.machine.is_writable:
+                self.watch_blocking(node)
                 self.require(node is self.promoted, "one primary", f"{node.name} takes writes without the cluster")
                 self.require(record and record.primary == node.name, "record", f"{node.name} under {self.stored!r}")
         if record and not self.is_async:
             lacking = {name: self.acknowledged.keys() - self.nodes[name].machine.writes for name in record.entitled}
             is_safe = not lacking[record.primary] and sum(map(bool, lacking.values())) <= record.slack
             self.require(is_safe, "acknowledged writes", f"{lacking} are lacking under {self.stored}")
+
+    def watch_blocking(self, node):
+        """Require that a primary calls itself blocked only if a standby has been missing for `standby_timeout`."""
+        if node.life and node.life.is_resting:
+            self.blocked_s = self.now_s + node.given.standby_timeout - CALM_S
+        is_blocked = node.attributes.get(replication_record.CONDITION.format("db")) == Condition.BLOCKED
+        self.require(not is_blocked or self.now_s > self.blocked_s, "patience", f"{node.name} is blocked too soon")
 
     def judge_deletion(self, machine, source):
         own = {write for write, name in self.acknowledged.items() if name == machine.name}
@@ -456,13 +520,14 @@ class World(keeper_cluster.Cluster):
     def heal(self):
         self.cuts, self.wants_move, self.last_write = {}, False, None
         for each in self.nodes.values():
-            each.writes_left, each.loses_answer = 0, False
+            each.writes_left, each.loses_answer, each.is_deaf = 0, False, False
         self.require(self.run_until(self.is_served, HEALING_S), "healing", self.stored)
 
     def run(self):
         self.heal()
-        self.faults_until_s = self.now_s + FAULTS_S
-        self.run_until(lambda: False, FAULTS_S)
+        faults_s = SLEEPY_FAULTS_S if self.is_sleepy else FAULTS_S
+        self.faults_until_s, self.busy_s = self.now_s + faults_s, self.now_s
+        self.run_until(lambda: False, faults_s)
         self.heal()
 
     def close(self):

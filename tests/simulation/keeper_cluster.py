@@ -5,6 +5,7 @@ import sys
 from collections import Counter
 from xml.etree import ElementTree
 
+from agents.common.formats import replication_lag
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 
@@ -17,6 +18,17 @@ class Broken(AssertionError):
 
 class Killed(BaseException):
     """The keeper's process has ended. No handler of the keeper catches this."""
+
+
+def stamped(view):
+    """Return an answer to `keeper.view` with its stamp. As in the daemon, that leaves the measurements out."""
+    decisive = [
+        (node, name, value)
+        for node, own in view["values"].items()
+        for name, value in own.items()
+        if not name.startswith(replication_lag.PREFIX)
+    ]
+    return view | {"stamp": repr((view["membership"], decisive, view["version"]))}
 
 
 class Cluster:
@@ -50,7 +62,8 @@ class Cluster:
             return {"nodes": nodes, "group": group, "quorate": self.is_quorate, "view": self.view}
         if method == "keeper.view":
             values = {each.name: dict(each.attributes) for each in self.members}
-            return {"membership": self.answer("membership", {}), "values": values, **self.answer("cib.query", {})}
+            view = {"membership": self.answer("membership", {}), "values": values, **self.answer("cib.query", {})}
+            return stamped(view)
         if method == "cib.query":
             name = self.resource
             pair = f'<set id="{name}_replication"><nvpair name="{name}-copies" value="{self.stored}"/></set>'

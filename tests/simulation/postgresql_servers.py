@@ -36,6 +36,7 @@ class Stream:
 
     def __init__(self, source, target):
         self.source, self.target, self.flushed, self.heard_s = source, target, len(target.wal), source.world.now_s
+        self.pid = next(_PIDS)
 
 
 class Machine:
@@ -49,7 +50,7 @@ class Machine:
         self.wal, self.writes, self.slots, self.waiting = [], set(), set(), []
         self.state, self.checkpoint = "shut down", NOWHERE
         self.pid, self.run, self.senders, self.stream, self.has_streamed = None, None, {}, None, False
-        self.hung, self.due = set(), []
+        self.hung, self.due, self.ended_streams = set(), [], 0
         self.list_text, self.upstream, self.slot, self.loads = "", "", "", 0
         given.notes_dir.mkdir(parents=True)
         given.log_path.touch()
@@ -199,8 +200,10 @@ class Machine:
         heard = not self.world.is_cut(stream.source.name, stream.target.name)
         if stream.target.stream is stream and (heard or stream.target is self):
             stream.target.stream = None
+            stream.target.ended_streams += 1
         if stream.source.senders.get(stream.target.name) is stream and (heard or stream.source is self):
             del stream.source.senders[stream.target.name]
+            stream.source.ended_streams += 1
 
     def acknowledge(self):
         while self.waiting:
@@ -226,6 +229,10 @@ class Machine:
         streamed = str(self.timeline) if self.stream else ""
         return [[end, end if self.has_streamed else "", streamed, "", "", "Activity RecoveryWalStream", ""]]
 
+    @property
+    def stream_pids(self):
+        return sorted(each.pid for each in (self.stream, *self.senders.values()) if each)
+
     def slot_rows(self, _):
         listed, rows = self.listed, []
         streams = {slot_of(name): each for name, each in self.senders.items()}
@@ -250,6 +257,8 @@ WITHOUT_ROWS = (
     "slotsync",
 )
 ANSWERS = {
+    "pg_is_wal_replay_paused() END": lambda own, _: [[" ".join(map(str, own.stream_pids)), own.loads, len(own.wal)]],
+    "SELECT sourcefile": lambda own, _: [[str(own.path / "postgresql.auto.conf")]],
     "pg_last_wal_replay_lsn(), pg_last": Machine.look,
     "pg_get_replication_slots()": Machine.slot_rows,
     "pg_control_checkpoint()": lambda own, _: [
@@ -277,6 +286,10 @@ class Session:
         if not machine.run:
             raise ConnectionRefusedError
         self.machine, self.life, self.run, self.sent = machine, life, machine.run, ""
+        self.timeout_s = machine.given.server_timeout
+
+    def limit(self, timeout_s):
+        self.timeout_s = timeout_s
 
     def has_answered(self, within_s=0):
         return (bool(self.sent) and "backends" not in self.machine.hung) or self.run != self.machine.run
@@ -295,7 +308,7 @@ class Session:
     query_prepared = query
 
     def rows(self):
-        self.life.await_answer(self.has_answered, self.machine.given.server_timeout)
+        self.life.await_answer(self.has_answered, self.timeout_s)
         sql, self.sent = self.sent, ""
         if self.run != self.machine.run:
             raise ConnectionResetError
@@ -306,10 +319,33 @@ class Session:
 
 
 class Login(Session):
-    """The session of the write probe, which has a thread of its own. It never has to wait."""
+    """A new session. That of the write probe has a thread of its own, and never has to wait. A glance sets a limit."""
+
+    limit_s = None
+
+    def limit(self, timeout_s):
+        self.limit_s = timeout_s
 
     def rows(self):
+        if self.limit_s:
+            self.life.await_answer(lambda: "postmaster" not in self.machine.hung, self.limit_s)
         return self.machine.answer(self.sent) if self.sent else []
+
+
+class SimulatedAlarms:
+    """Rings for new WAL and for the end of a stream, if they are watched. A node that is `deaf` loses these events."""
+
+    def __init__(self, node):
+        self.node, self.descriptors = node, []
+
+    def set(self, folders, pids):
+        node, machine, end, pids = self.node, self.node.machine, len(self.node.machine.wal), set(pids)
+        self.descriptors = [lambda: not node.is_deaf and not pids.issubset(machine.stream_pids)]
+        if machine.path / "pg_wal" in folders:
+            self.descriptors.append(lambda: not node.is_deaf and len(machine.wal) != end)
+
+    def clear(self):
+        self.descriptors = []
 
 
 class Thread:

@@ -3,23 +3,32 @@
 from collections import Counter
 
 import pytest
-from database_world import SITES, live
+from database_world import SITES, SLEEPY, live
 from keeper_cluster import broken_promise
-from postgresql_servers import Folder
+from postgresql_servers import Folder, SimulatedAlarms
 
 from agents.databases.postgresql.keeper import Keeper
+from agents.databases.postgresql.lookout import PostgresqlLookout
+from agents.databases.postgresql.primary import Primary
+from agents.databases.postgresql.server import Server
 from agents.keeper import rules
 from agents.keeper.facts import Stage
 
 SEEDS = range(4)
 """Two pairs, three nodes, and three nodes whose commits wait for any one standby."""
-MORE_SEEDS = range(100, 100 + 20 * len(SITES))
+MORE_SEEDS = (*range(100, 100 + 20 * len(SITES)), *range(SLEEPY + 100, SLEEPY + 100 + 10 * len(SITES)))
 
 
 def test_histories_keep_all_promises_and_have_something_to_check():
     counts = sum((live(seed).counts for seed in SEEDS), Counter())
     assert counts["promotion"] >= 2 * len(SEEDS)
     assert all(counts[each] for each in ("write", "notice", Stage.REWINDING))
+
+
+def test_resting_keepers_keep_all_promises():
+    counts = live(SLEEPY + 3).counts + live(SLEEPY + 4).counts
+    assert counts["rest"] >= 10
+    assert counts["promotion"] > 2
 
 
 @pytest.mark.long
@@ -55,6 +64,10 @@ def always(*_):
     return True
 
 
+def whole_time(*_):
+    return 10
+
+
 PLANTED = {
     "a server starts writable": (0, "one primary", (Folder, "forbid_writable_start", always)),
     "commits stop waiting before the record drops a standby": (4, "acknowledged writes", with_rule("lead", backwards)),
@@ -65,6 +78,16 @@ PLANTED = {
     "writes that only one copy has are rewound": (12, "nothing deleted", (rules, "is_superseded", always)),
     "a former primary is never rewound": (0, "healing", with_rule("repair", without_rewinds)),
     "the end of a server wakes no keeper": (16, "notice", (Keeper, "_watched", lambda _: None)),
+    "a resting keeper takes no glances": (SLEEPY + 13, "notice", (PostgresqlLookout, "is_unchanged", always)),
+    "a hung server gets its whole time after a rest": (
+        SLEEPY + 4,
+        "notice",
+        (PostgresqlLookout, "_patience_s", whole_time),
+    ),
+    "the round after a glance waits once more": (SLEEPY + 4, "notice", (Server, "note_hang", always)),
+    "a resting keeper has no alarms": (SLEEPY, "waking", (SimulatedAlarms, "set", always)),
+    "commits count as waiting since the rest began": (SLEEPY + 2, "patience", (Primary, "note_rest", always)),
+    "a keeper never rests": (SLEEPY, "resting", (Keeper, "_quiet_state", lambda *_: None)),
 }
 """The seed at which the search begins only saves time. A change of the keeper can alter its course."""
 IN_CI = 3

@@ -39,8 +39,14 @@ def read(path: Path, keeper: int | None) -> MonitorResult | None:
 
 def of_living(path: Path) -> MonitorResult | None:
     """Return the verdict of any keeper whose process exists; None if there is none, or if it has expired."""
+    return with_time_left(path)[0]
+
+
+def with_time_left(path: Path) -> tuple[MonitorResult | None, float]:
+    """Return the same as `of_living`, and the seconds until it expires."""
     verdict, pid, until_s = _fields(path)
-    return verdict if _uptime_s() < until_s and Path(f"/proc/{pid}").exists() else None
+    left_s = until_s - _uptime_s()
+    return verdict if left_s > 0 and Path(f"/proc/{pid}").exists() else None, left_s
 
 
 def _parsed(path: Path, keeper: int | None) -> tuple[MonitorResult | None, int]:

@@ -27,7 +27,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import TracebackType
-    from typing import Any, Final, Self
+    from typing import Any, Final, Protocol, Self
+
+    class Question(Protocol):
+        """A request that is under way. `close` cancels it."""
+
+        def fileno(self) -> int: ...
+
+        def close(self) -> None: ...
+
 
 DEFAULT_RUN_DIR: Final = "/run/vigil"
 COMMANDS_FOLDER: Final = "commands"
@@ -147,6 +155,13 @@ class Client:
             answer = self._answer(request)
             if "event" not in answer:
                 return _result(answer)
+
+    def ask_aside(self, method: str, /, **params: Any) -> Question:
+        """Send a request on a new connection, and do not wait. The connection gets input when the request has ended."""
+        other = Client(os.path.dirname(self.path))  # noqa: PTH120
+        other._begin(self.timeout_s)
+        other._send(method, params)
+        return other._connect()
 
     def subscribe(self, method: str, /, **params: Any) -> Iterator[Any]:
         """Yield the events of a subscription until the daemon ends it. The wait for events has no time limit.

@@ -15,14 +15,15 @@ from agents.common.formats import replication_record as names
 from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replica_status import ReplicaStatus, checksum
 from agents.common.formats.replication_lag import ReplicationLag
-from agents.common.formats.replication_record import MEANINGS, Condition
+from agents.common.formats.replication_record import MEANINGS, Condition, ReplicationRecord
 from agents.databases.mariadb import binlog, disks, facts, required_settings, scheduled_events
 from agents.databases.mariadb.facts import Pulse
 from agents.databases.mariadb.instance import Instance
+from agents.databases.mariadb.lookout import MariadbLookout
 from agents.databases.mariadb.parameters import Parameters
 from agents.databases.mariadb.primary import Primary
 from agents.databases.mariadb.promotion import Promotion
-from agents.databases.mariadb.server import CLOSE_S, Server
+from agents.databases.mariadb.server import ACCOUNTS_S, CLOSE_S, Server
 from agents.databases.mariadb.session import Seen, Session, SqlError
 from agents.keeper import rules
 from agents.keeper.cluster import Cluster, NotNow, Outpaced, Replaying, View
@@ -32,8 +33,6 @@ from agents.keeper.loop import listen
 from agents.keeper.rules import NEVER, Knowledge, Mode
 from agents.sdk import AgentFailure, NotInstalled, State
 
-ACCOUNTS_S: Final = 2.0
-"""Time between two looks at the agent's accounts."""
 EXPIRY_S: Final = 3600.0
 """Time between two looks at the age of retired binary logs."""
 
@@ -42,7 +41,8 @@ class Keeper(DatabaseKeeper):
     _given: Parameters
 
     def __init__(self, server: Server, cluster: Cluster) -> None:
-        super().__init__(server.given, cluster, server.folder, server.clock, server.log)
+        self._lookout = MariadbLookout(server)
+        super().__init__(server.given, cluster, server.folder, server.clock, server.log, self._lookout)
         self._server = server
         self._folder = server.folder
         self._instance = Instance(server)
@@ -253,6 +253,22 @@ class Keeper(DatabaseKeeper):
             self._write_verdict(MonitorResult(State.FAILED_PROMOTED if promoted else State.FAILED, failure))
         else:
             self._write_verdict(MonitorResult(State.PROMOTED if promoted else State.RUNNING))
+
+    # --- the rest
+
+    def _quiet_state(self, record: ReplicationRecord) -> object:
+        instance, primary, seen, copy = self._instance, self._primary, self._instance.seen, self._instance.copy
+        if primary:
+            is_quiet = primary.is_quiet(record)
+        else:
+            is_quiet = copy.streaming and not copy.unreplayed and instance.standby.is_quiet
+        if not (is_quiet and seen) or self._promotion.is_open or instance.lowered or self._server.disks.vital:
+            return None
+        self._lookout.seen, self._lookout.writes = seen, primary.watch if primary else None
+        return copy, self._server.connection
+
+    def _after_rest(self, *, is_asked: bool) -> None:
+        (self._primary or self._instance.standby).note_rest()
 
     # --- the agent's requests
 

@@ -24,7 +24,7 @@ INSPECT_S: Final = 5.0
 """Time between two notes of the floor, and between two looks at the leftovers of a standby."""
 _ANYBODY: Final = "(any standby)"
 """Stands for the list of an earlier keeper. The rules store a record before they end the waiting for it."""
-_COMMITTING: Final = ("Commit", "Writing to binlog", "Query end")
+COMMITTING: Final = ("Commit", "Writing to binlog", "Query end")
 """The states of a session within its commit."""
 
 
@@ -62,6 +62,18 @@ class Primary:
     def is_blocked(self) -> bool:
         """Whether commits wait for longer than it takes to drop a standby."""
         return self._clock.steady_s() > self._flowed_s + self._server.given.standby_timeout
+
+    def is_quiet(self, record: ReplicationRecord) -> bool:
+        """Return whether each standby that follows is entitled and has all commits, and whether no write is open."""
+        is_followed = all(node in record.standbys and not any(lag) for node, lag in self.lags.items())
+        is_noted = self._server.folder.notes.floor >= self._floor
+        has_trouble = self.foreign or self._ended_by_hand or self.pulse.starving or self.pulse.offers_copy
+        return is_followed and is_noted and self.watch.is_quiet and not (has_trouble or self._receipts.has_waiting)
+
+    def note_rest(self) -> None:
+        """Note that no commit has waited until now."""
+        self._flowed_s = self._admitted_s = self._clock.steady_s()
+        self._receipts.note_rest(self._flowed_s)
 
     def close(self) -> None:
         self._donor.close()
@@ -168,7 +180,7 @@ class Primary:
         """Return the standbys that keep up, with what each has applied."""
         now_s, invited = self._clock.steady_s(), self.pulse.invited
         waiting = seen.is_on("Rpl_semi_sync_master_wait_sessions")
-        writing = any(each.state.capitalize() in _COMMITTING and each.seconds for each in seen.clients)
+        writing = any(each.state.capitalize() in COMMITTING and each.seconds for each in seen.clients)
         commits = Commits(seen.applied, seen.values["Rpl_semi_sync_master_yes_tx"], waiting, writing)
         fit = self._receipts.fit(now_s, commits, following, {*self._waited.names, *record.standbys}, invited)
         if fit & {*invited} or not seen.is_waiting or commits.confirmed != self._confirmed:

@@ -20,7 +20,16 @@ from agents.databases.mariadb.options import Options
 from agents.databases.mariadb.parameters import Parameters
 from agents.databases.mariadb.relay_log import FLUSHED, RelayLog
 from agents.databases.mariadb.required_settings import DURABLE, MARKED_EVENTS, WAITING, log_limits
-from agents.databases.mariadb.session import KEEPER, REPLICATION, SET_UP, TOO_MANY_CONNECTIONS, Seen, Session, SqlError
+from agents.databases.mariadb.session import (
+    KEEPER,
+    NO_ANSWER,
+    REPLICATION,
+    SET_UP,
+    TOO_MANY_CONNECTIONS,
+    Seen,
+    Session,
+    SqlError,
+)
 from agents.keeper import files
 from agents.keeper.account import Account, privileged
 from agents.keeper.clock import Clock
@@ -33,6 +42,8 @@ CLOSE_S: Final = 10.0
 """Time for the commits of a primary to end, or for a standby to apply its relay log, before a shutdown."""
 LOGINS: Final = 10
 """Attempts at a login while all connections are in use. Each client that is refused takes the last one for a moment."""
+ACCOUNTS_S: Final = 2.0
+"""Time between two looks at the agent's accounts."""
 HUNG_TIMEOUTS: Final = 3
 """A disk has failed if a write takes this many times `server_timeout`."""
 _FIXED: Final = {
@@ -55,7 +66,7 @@ _FIXED: Final = {
     "relay_log_recovery": "0",
     "max_relay_log_size": "16M",  # A replay has to read the part of the first file that is already applied.
 }
-_ACCOUNTS: Final = f"SELECT * FROM mysql.global_priv WHERE User IN ('{KEEPER}', '{REPLICATION}') ORDER BY User, Host"
+ACCOUNTS: Final = f"SELECT * FROM mysql.global_priv WHERE User IN ('{KEEPER}', '{REPLICATION}') ORDER BY User, Host"
 
 
 def is_server(process: Path, data: Path) -> bool:
@@ -86,6 +97,7 @@ class Server:
         self._spare: Session | None = None
         self._child: subprocess.Popen[bytes] | None = None
         self._accounts: object = None
+        self._is_late = False
 
     def log(self, text: str) -> None:
         files.log(self.given.log_path, text, self.clock)
@@ -285,10 +297,16 @@ class Server:
     def disconnect(self) -> None:
         if self.connection is not None:
             self.connection.close()
-        self.connection = None
+        self.connection, self._is_late = None, False
         self._drop_spare()
 
+    def note_hang(self) -> None:
+        """Note that the server has used up its time between two rounds. The next `look` says so at once."""
+        self._is_late = True
+
     def look(self) -> Seen:
+        if self._is_late:
+            raise TimeoutError(NO_ANSWER)
         try:
             seen = self.session.look()
         except ConnectionError:  # Somebody may have ended only this session.
@@ -330,10 +348,10 @@ class Server:
 
     def keep_accounts(self) -> None:
         """Create the agent's accounts again, if somebody has changed them."""
-        if self.session.query(_ACCOUNTS) != self._accounts:
+        if self.session.query(ACCOUNTS) != self._accounts:
             for statement in self._account_statements():
                 self.session.query(statement)
-            self._accounts = self.session.query(_ACCOUNTS)
+            self._accounts = self.session.query(ACCOUNTS)
 
     def _account_statements(self) -> list[str]:
         life = self.folder.life

@@ -21,12 +21,13 @@ SET_UP: Final = (
     "SET sql_log_bin = 0, sql_mode = '', lock_wait_timeout = 1, max_statement_time = 0, wait_timeout = 86400, "
     "sql_select_limit = 1000000, autocommit = 1"
 )
+NO_ANSWER: Final = "MariaDB does not answer"
 TOO_MANY_CONNECTIONS: Final = 1040
 LOCK_TIMEOUT: Final = 1205
 ACCESS_DENIED: Final = (1044, 1045, 1142, 1227, 1698, 4151)
 _LOST: Final = (0, 1053, 1927, *range(2000, 3000))
 """The errors after which a connection is of no more use."""
-_VARIABLES: Final = (
+VARIABLES: Final = (
     "server_id read_only gtid_slave_pos gtid_binlog_pos gtid_binlog_state gtid_strict_mode sync_binlog "
     "innodb_flush_log_at_trx_commit rpl_semi_sync_master_timeout rpl_semi_sync_master_wait_point "
     "rpl_semi_sync_master_wait_no_slave rpl_semi_sync_slave_enabled binlog_format replicate_events_marked_for_skip "
@@ -198,7 +199,7 @@ class Session:
     def look(self) -> Seen:
         """Ask only what the server answers while commits wait. They hold the lock of the binary log."""
         replica = next(iter(self.query("SHOW SLAVE STATUS")), {})
-        [values] = self.query(f"SELECT {', '.join(f'@@global.{name} `{name}`' for name in _VARIABLES.split())}")
+        [values] = self.query(f"SELECT {', '.join(f'@@global.{name} `{name}`' for name in VARIABLES.split())}")
         counters = self.query(_COUNTERS)
         # The threads come last. If they are the known ones, the positions are theirs, too.
         return Seen(values | {row["Variable_name"]: row["Value"] for row in counters}, replica, self.threads())
@@ -253,7 +254,7 @@ def _texts(row: Mapping[str, object]) -> dict[str, str]:
 
 def _translated(error: Exception) -> Exception:
     if isinstance(error.__context__, TimeoutError):
-        return TimeoutError("MariaDB does not answer")
+        return TimeoutError(NO_ANSWER)
     if len(error.args) != 2 or error.args[0] in _LOST:
         return ConnectionError("MariaDB has closed the connection")
     refusal = SqlError(f"MariaDB says: {error.args[1]}")

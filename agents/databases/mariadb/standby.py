@@ -72,6 +72,15 @@ class Standby:
         """Whether the replay is worth another attempt only if no primary serves."""
         return self._folder.life.broken_replays >= MAX_BROKEN_REPLAYS
 
+    @property
+    def is_quiet(self) -> bool:
+        """Whether it follows, and waits neither for an answer nor for a client."""
+        return not (self.question or self.problem or self._pause or self._replay)
+
+    def note_rest(self) -> None:
+        """Note that there was nothing to apply until now."""
+        self._moved = self._moved[0], self._clock.steady_s()
+
     # --- looking
 
     def see(self, seen: Seen) -> None:

@@ -45,6 +45,15 @@ class StandbyAcks:
         self._reports: dict[str, tuple[Pulse, float]] = {}
         self._confirmed_s = self._unarrived_s = self._written_s = 0.0
 
+    @property
+    def has_waiting(self) -> bool:
+        """Whether a commit was under way at the last look."""
+        return self._last is None or self._last.waiting or self._last.writing
+
+    def note_rest(self, now_s: float) -> None:
+        """Note that no commit has been under way until now."""
+        self._confirmed_s = self._unarrived_s = self._written_s = now_s
+
     def fit(
         self,
         now_s: float,

@@ -27,6 +27,18 @@ class WriteWatch:
         self._server = server
         self._was_read_only = False
 
+    @property
+    def is_quiet(self) -> bool:
+        return not (self.held or self.probe.writing[1] or self._was_read_only)
+
+    def glance(self) -> object:
+        """Go on with the probes while the keeper rests. Return all of their results that a round would act on."""
+        probe = self.probe
+        probe.errand.repeat()
+        self.tables.errand.repeat()
+        is_slow = probe.errand.running_s > self._server.given.standby_timeout
+        return probe.held, probe.filters, probe.writing, probe.events, self.tables.names, is_slow
+
     def work(self, seen: Seen, *, jammed: bool) -> None:
         """Do one round. `jammed`: the commits of clients do not end."""
         self._keep_events()

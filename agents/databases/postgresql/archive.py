@@ -43,6 +43,10 @@ class Backlog:
     def has_failed(self) -> bool:
         return self._not_before_s > 0 and bool(self._saved())
 
+    @property
+    def is_empty(self) -> bool:
+        return self._job is None and not self._saved()
+
     def save(self) -> bool:
         """Copy some of the unarchived files. Return whether nothing is left to do."""
         deadline = self._clock.steady_s() + SHARE_S

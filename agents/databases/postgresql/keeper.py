@@ -20,10 +20,11 @@ from agents.common.formats import replication_record as names
 from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replica_status import ReplicaStatus
 from agents.common.formats.replication_lag import ReplicationLag
-from agents.common.formats.replication_record import COPY_ANEW, MEANINGS, Condition
+from agents.common.formats.replication_record import COPY_ANEW, MEANINGS, Condition, ReplicationRecord
 from agents.databases.postgresql.config_sync import INSPECT_S, ConfigSync
 from agents.databases.postgresql.instance import Instance
 from agents.databases.postgresql.logical_slots import LogicalSlots
+from agents.databases.postgresql.lookout import PostgresqlLookout
 from agents.databases.postgresql.parameters import Parameters
 from agents.databases.postgresql.primary import REPORT_S, Primary, keep_delayed_slots
 from agents.databases.postgresql.promotion import Promotion
@@ -47,7 +48,8 @@ class Keeper(DatabaseKeeper):
     _given: Parameters
 
     def __init__(self, server: Server, cluster: Cluster) -> None:
-        super().__init__(server.given, cluster, server.folder, server.clock, server.log)
+        self._lookout = PostgresqlLookout(server)
+        super().__init__(server.given, cluster, server.folder, server.clock, server.log, self._lookout)
         self._server = server
         self._instance = Instance(server)
         self._promotion = Promotion(server, cluster, self._instance)
@@ -280,6 +282,27 @@ class Keeper(DatabaseKeeper):
 
     def _watched(self) -> Connection | None:
         return self._server.connection
+
+    # --- the rest
+
+    def _quiet_state(self, record: ReplicationRecord) -> object:
+        instance, primary, copy = self._instance, self._primary, self._instance.copy
+        if primary:
+            is_quiet = primary.is_quiet(record) and self._writes.is_quiet
+        else:
+            is_quiet = copy.streaming and not (copy.unreplayed or self._promoted)
+        if not is_quiet or self._promotion.is_open or not instance.backlog.is_empty:
+            return None
+        self._lookout.as_primary, self._lookout.seen_s = primary is not None, self._clock.steady_s()
+        return copy, self._server.connection
+
+    def _after_rest(self, *, is_asked: bool) -> None:
+        if self._primary:
+            self._primary.note_rest()
+            self._writes.note_rest(self._lookout.seen_s)
+            self._writable_s = self._clock.steady_s()
+        if not is_asked:
+            self._lookout.find_hang()
 
     # --- the agent's requests
 

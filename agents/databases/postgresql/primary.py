@@ -97,7 +97,7 @@ class Primary:
         self._waited: WaitFor | None = None
         self._mark: int | None = None
         self._checkpoint: Connection | None = None
-        self._marking = False
+        self._marking = self._flows = False
         self._reported_s = 0.0
         self._flowed_s = self._clock.steady_s()
 
@@ -105,6 +105,16 @@ class Primary:
     def is_blocked(self) -> bool:
         """Whether commits wait for longer than it takes to drop a standby."""
         return self._clock.steady_s() > self._flowed_s + self._server.given.standby_timeout
+
+    def is_quiet(self, record: ReplicationRecord) -> bool:
+        """Return whether each connected standby has all WAL and is entitled, as far as it ever can be."""
+        readers = self._server.given.readers
+        waiting = [node for node, lag in self.lags.items() if any(lag) or node not in record.standbys]
+        return self._checkpoint is None and self._flows and readers.issuperset(waiting)
+
+    def note_rest(self) -> None:
+        """Note that no commit has waited until now."""
+        self._flowed_s = self._clock.steady_s()
 
     def work(self, view: View, known: Knowledge, position: Position) -> bool:
         """Do one round. Return whether the next one should follow soon."""
@@ -207,7 +217,8 @@ class Primary:
         flushed = {node: lsn_of(each.flushed) for node, each in senders.items() if each.state == "streaming"}
         flushed = {node: lsn for node, lsn in flushed.items() if node not in self._server.given.readers}
         fit = self._pace.fit(self._clock.steady_s(), position.lsn, flushed, counted)
-        if self._waited is None or len(set(self._waited.names) - fit) <= self._waited.slack:
+        self._flows = self._waited is None or len(set(self._waited.names) - fit) <= self._waited.slack
+        if self._flows:
             self._flowed_s = self._clock.steady_s()
         return fit
 

@@ -85,11 +85,11 @@ class Server:
         self.connection: Connection | None = None
         self._socket = f"{given.socket_dir}/.s.PGSQL.{given.port}"
         self._child: subprocess.Popen[bytes] | None = None
-        self._knocked_s = 0.0
+        self.knocked_s = 0.0
         self.rejected: tuple[str, ...] = ()
         self._shared: dict[str, str] | None = None
         self._admitted_s = -PATIENCE_S
-        self._hangs = False
+        self._hangs = self._is_late = False
         self._replayed: Position | None = None
 
     def log(self, text: str) -> None:
@@ -312,8 +312,13 @@ class Server:
         if self.connection is not None:
             self.connection.close()
         self.connection = self._replayed = None
+        self._is_late = False
 
-    def query(self, sql: str, *, prepared: bool = False) -> list[list[str]]:
+    def note_hang(self) -> None:
+        """Note that the server has used up its time between two rounds. The next `look` says so at once."""
+        self._is_late = True
+
+    def query(self, sql: str, *, prepared: bool = False, within_s: float | None = None) -> list[list[str]]:
         """Return the rows. `prepared`: the rounds repeat this query, so the server keeps its plan."""
         if self.connection is not None and self.connection.has_answered():
             self.disconnect()  # An idle session only speaks when it is terminated.
@@ -323,6 +328,7 @@ class Server:
                 self._check_identity(self.connection)
                 # After a SET, pg_settings still shows the value that other sessions get.
                 self.connection.query("SET synchronous_commit = local")
+            self.connection.limit(within_s or self.given.server_timeout)
             return self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
         except (OSError, AgentFailure):
             self.disconnect()
@@ -338,10 +344,12 @@ class Server:
         if self.connection is None and "starting" in read(self.folder.path / "postmaster.pid").split()[-1:]:
             return None  # Each attempt would be an error in the log.
         try:
-            if self.clock.steady_s() > self._knocked_s + KNOCK_S:
+            if self._is_late:
+                raise TimeoutError
+            if self.clock.steady_s() > self.knocked_s + KNOCK_S:
                 # A demotion waits for this round, so a server that already hangs gets little time.
                 self.knock(PATIENCE_S if self._hangs else self.given.server_timeout)
-                self._knocked_s, self._hangs = self.clock.steady_s(), False
+                self.knocked_s, self._hangs = self.clock.steady_s(), False
             [[replayed, received, timeline, written, file, waits, target]] = self.query(_LOOK, prepared=True)
             if written:
                 return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
@@ -350,7 +358,7 @@ class Server:
             end = max(position.lsn, lsn_of(received))
             return Seen(False, position, end, bool(timeline), hold, bool(target), bool(received))
         except (TimeoutError, BlockingIOError):
-            self._hangs = True
+            self._hangs, self._is_late = True, False
             raise AgentFailure(f"PostgreSQL has not answered for {self.given.server_timeout:g} s") from None
         except (FileNotFoundError, ConnectionError):
             return None

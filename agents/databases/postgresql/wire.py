@@ -65,6 +65,10 @@ class Connection:
         body = sql.encode() + b"\0"
         self._socket.sendall(struct.pack("!ci", b"Q", len(body) + 4) + body)
 
+    def limit(self, timeout_s: float) -> None:
+        """Set the time for each further answer."""
+        self._socket.settimeout(timeout_s)
+
     def has_answered(self, within_s: float = 0) -> bool:
         return bool(self._unread or readable([self._socket.fileno()], within_s))
 

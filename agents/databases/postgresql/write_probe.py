@@ -18,16 +18,17 @@ from agents.sdk import AgentFailure
 LOOK_S: Final = 1.0
 PROBE_S: Final = 5.0
 """Time between two probes."""
-_NAME: Final = "vigil probe"
+PROBE_NAME: Final = "vigil probe"
 _NO_CONNECTION: Final = "all connections are in use"
 _HUNG_DISK: Final = "the disk of the WAL does not answer"
-_LOOK: Final = f"""SELECT count(*) FILTER (WHERE NOT own)
-        >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-        - coalesce(current_setting('reserved_connections', true)::int, 0),
+CROWDED: Final = """current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0)"""
+"""The number of sessions from which no further client can log in."""
+_LOOK: Final = f"""SELECT count(*) FILTER (WHERE NOT own) >= {CROWDED},
     extract(epoch FROM max(now() - xact_start) FILTER (WHERE writes)),
     (array_agg('a transaction of ' || usename || ' in process ' || pid ORDER BY xact_start) FILTER (WHERE writes))[1],
     max(wait_event_type || ' ' || wait_event) FILTER (WHERE own)
-    FROM pg_stat_activity, LATERAL (SELECT application_name = '{_NAME}' AS own) probe,
+    FROM pg_stat_activity, LATERAL (SELECT application_name = '{PROBE_NAME}' AS own) probe,
         LATERAL (SELECT backend_xid IS NOT NULL AND NOT own AS writes) client WHERE backend_type = 'client backend'"""
 _READ_ONLY: Final = """SELECT name || ' is on' FROM pg_settings WHERE name = 'default_transaction_read_only'
     AND (setting = 'on' AND source IN ('configuration file', 'command line') OR (
@@ -105,11 +106,21 @@ class WriteProbe:
         self._error = ""
         self._looked_s = -LOOK_S
         self._since = WriteFailure(), 0, 0.0
+        self._unwatched_s = self._head_start_s = 0.0
 
     @property
     def hangs(self) -> bool:
         """Whether a clean shutdown would wait for the disk in vain."""
         return self.fault == _HUNG_DISK
+
+    @property
+    def is_quiet(self) -> bool:
+        """Whether no write is open, and nothing has hindered one at the last look."""
+        return not (self.writer or self._error or self._since[0].text)
+
+    def note_rest(self, seen_s: float) -> None:
+        """Let a fault that the next look finds count from when a round would have found it. `seen_s`: all was well."""
+        self._unwatched_s = max(0, self._server.clock.steady_s() - seen_s - LOOK_S)
 
     def look(self, flushed: int) -> None:
         """`flushed`: the end of the WAL. A disk that is only slow moves it."""
@@ -123,11 +134,12 @@ class WriteProbe:
             found = found if full else measured
         progress = flushed if found.is_local and not full else 0
         if (found, progress) != self._since[:2]:
-            self._since = found, progress, now_s
-        lasted_s = now_s - self._since[2]
+            self._since, self._head_start_s = (found, progress, now_s), self._unwatched_s
+        lasted_s, self._unwatched_s = now_s - self._since[2], 0
         # A pool of connections may be full for a moment, and so may a disk with the temporary files of a query.
         self.held = found.text if lasted_s >= LOOK_S or self.held else ""
-        self.fault = found.text if found.is_local and lasted_s >= self._server.given.server_timeout else ""
+        is_lasting = lasted_s + self._head_start_s >= self._server.given.server_timeout
+        self.fault = found.text if found.is_local and is_lasting else ""
 
     def _measure(self, now_s: float) -> WriteFailure:
         server, probe = self._server, self._probe
@@ -140,7 +152,7 @@ class WriteProbe:
                 return obstacle_of(wait, committing=probe.committing)
         elif crowded != "t" and (probe is None or now_s > probe.began_s + PROBE_S):
             statement = _COMMIT.format(server.given.replication_user) if age_s else ""
-            self._probe = _Probe(server.begin_login(_NAME), statement, now_s)
+            self._probe = _Probe(server.begin_login(PROBE_NAME), statement, now_s)
         if crowded == "t":
             return WriteFailure(_NO_CONNECTION)
         return WriteFailure(self._error)

@@ -496,7 +496,8 @@ class Executor:
             resource.health = resource.health.seen(now_ms, history.failed(order, result.rc, result.status))
             if resource.health.failures > failures and result.rc == OcfCode.NOT_RUNNING:
                 result = replace(result, exit_reason=result.exit_reason or resource.health.short_life)
-            effects.append(SetTimer(_timer(order), now_ms + (0 if job.outdated else order.interval_ms)))
+            pause_ms = 0 if job.outdated else max(order.interval_ms, result.lasts_ms)
+            effects.append(SetTimer(_timer(order), now_ms + pause_ms))
             if repeat.last == (result.rc, result.status):
                 return effects
             if repeat.last is not None and not history.is_newest(call_id, epoch_s, resource.entries.values()):

@@ -102,10 +102,10 @@ class LocalExecutor:
         self._descriptions = Descriptions(self.runner)
         self._learning = Learning(self._descriptions, self.core.on_traits, host.broken)
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._exits = ExitWatch(runner.paths.rsctmp, self._on_exit, self._on_start)
-        self._inputs = InputWatch(runner.paths.rsctmp, self._on_exit)
+        self._exits = ExitWatch(runner.paths.rsctmp, self.monitor_now, self._on_start)
+        self._inputs = InputWatch(runner.paths.rsctmp, self.monitor_now)
         self._prepared = partial(prepare_operation.run, runner, certify=host.certify, secrets=host.secrets)
-        callbacks = self._holds, self._on_exit, self._tell, self._on_start
+        callbacks = self._holds, self.monitor_now, self._tell, self._on_start
         self._upkeep = Upkeep(runner, self._prepared, *callbacks) if runner.supervises else None
         self._running = Tasks(host.broken)
         self._configured: frozenset[str] = frozenset()
@@ -218,7 +218,8 @@ class LocalExecutor:
         if resource not in self.core.active_resources():
             self._host.started_by_others(resource)
 
-    def _on_exit(self, resource: str) -> None:
+    def monitor_now(self, resource: str) -> None:
+        """Run the most frequent monitor of a resource at once, because its result may have changed."""
         self._perform(self.core.on_exit(resource, now_ms(), epoch_s()))
 
     def _holds(self, resource: str) -> bool:
@@ -254,12 +255,18 @@ class LocalExecutor:
         except Exception as error:  # It must not end the crm, and with it all other resources.
             _log.exception("internal error in %s of %s", operation.action, operation.resource)
             result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")
+        result = self._as_watched(operation.resource, result)
         for listener in self.listeners:
             listener(operation, result)
         runs = result.ok or result.rc == OcfCode.RUNNING_PROMOTED
         if runs and operation.action in DESCRIBED and not operation.interval_ms:
             await self._learning.known(operation.agent, probed=operation.action == "monitor")
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
+
+    def _as_watched(self, resource: str, result: OperationResult) -> OperationResult:
+        """Let a result last beyond its interval only while a change would be told."""
+        is_watched = self._exits.has_process(resource) and self._inputs.has_files(resource)
+        return replace(result, lasts_ms=0) if result.lasts_ms and not is_watched else result
 
     async def _prepare_start(self, operation: Operation) -> None:
         for prepare in self.preparations if operation.action == "start" else ():

@@ -52,6 +52,7 @@ def register(node: Node) -> None:
     steps.register()
     MachineMethods(node).register()
     files = FileMethods(node, steps)
+    keepers = KeeperMethods(node)
     measuring = ReplicationLagMethods(node)
     databases = DatabaseMethods(node, steps)
     table: dict[str, Callable[[Call], Any]] = {
@@ -62,7 +63,8 @@ def register(node: Node) -> None:
         "cib.version": cib.version,
         "status": cluster.status,
         "membership": cluster.membership,
-        "keeper.view": KeeperMethods(node).view,
+        "keeper.view": keepers.view,
+        "keeper.await": keepers.await_change,
         "events.recent": cluster.events_recent,
         "node.ping": cluster.ping,
         "files.list": files.show,

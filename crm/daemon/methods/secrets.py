@@ -66,6 +66,7 @@ class SecretMethods(NodeMethods):
         except OSError as error:
             raise ApiError(errors.FAILED, f"cannot write {file}: {error.strerror}") from None
         self.node.remotes.on_secret(resource, name, value)
+        self.node.executing.monitor_now(resource)  # A keeper gets its new password from a monitor.
         return {}
 
     async def _tell_others(self, secrets: list[dict[str, Any]]) -> list[str]:

@@ -149,6 +149,12 @@ class Pair(LabCluster):
         self.on(primary, f"{keeper}; {self.freeze_sender(primary)}; {row}; : > {LOG}")
         self.ask("crash", node=primary)
 
+    def rests(self, node: str) -> None:
+        """Wait until a keeper leaves its server alone for longer than between two rounds."""
+        idle = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'vigil keeper' AND state = 'idle'"
+        armed = f"ls -l /proc/{self.keeper(node)}/fd | grep -q pidfd"
+        self.until(node, f"{armed} && " + self.psql(f"{idle} AND now() - state_change > '1.8s'") + " | grep -q 1")
+
     def keeper(self, node: str) -> str:
         return self.on(node, "ps -ewwo pid,ppid,args | awk '/postgresql[.]keeper/ { print $1; exit }'")
 
@@ -311,6 +317,22 @@ def test_a_killed_keeper_is_replaced_while_the_server_runs_on(debian: Pair) -> N
     debian.wait(lambda: debian.keeper(primary) not in ("", keeper), "no new keeper", LIMIT_S)
     assert debian.healed() == (primary, standby)
     assert debian.on(primary, f"head -1 {debian.data}/postmaster.pid") == server
+
+
+@pytest.mark.extended
+def test_resting_keepers_follow_the_cluster_and_notice_a_hung_postmaster(debian: Pair) -> None:
+    primary, standby = debian.healed()
+    debian.rests(primary)
+    debian.rests(standby)
+    keeper = debian.keeper(standby)
+    debian.on(standby, f"kill -KILL {keeper}")
+    debian.wait(lambda: debian.keeper(standby) not in ("", keeper), "no new keeper", LIMIT_S)
+    debian.rests(standby)
+    debian.rests(primary)
+    debian.on(primary, f"kill -STOP $(head -1 {debian.data}/postmaster.pid)")
+    debian.until(standby, "crm_mon -1 | grep -q 'PostgreSQL has not answered'")
+    debian.healed()
+    debian.crm(primary, "resource", "cleanup", "dbs")
 
 
 @pytest.mark.needs(f"{NEWEST}/postgres")

@@ -97,7 +97,7 @@ class Keeper(database_keeper.DatabaseKeeper):
     def __init__(self, folder, clock, obstacle):
         self.obstacle, self.told, self.file = obstacle, [], folder / "verdict"
         given = SimpleNamespace(node="n2", server_timeout=10, file=lambda _: self.file)
-        super().__init__(given, None, Notebook(folder), clock, lambda _: None)
+        super().__init__(given, None, Notebook(folder), clock, lambda _: None, None)
 
     def round(self):
         self._try_round()
@@ -111,8 +111,10 @@ class Keeper(database_keeper.DatabaseKeeper):
         if self.obstacle:
             raise self.obstacle
 
-    def _watched(self):
+    def _watched(self, *_, **__):
         return None
+
+    _give_verdict = _quiet_state = _after_rest = _watched
 
     def _look(self):
         return VIEW, knowing(PAIR)

@@ -122,3 +122,9 @@ def test_a_check_that_fails_at_last_tells_the_time_since_its_last_answer(run, sh
     assert run(shop.monitor)[0].lapse is None
     lapse = run(shop.monitor)[0].lapse
     assert lapse.doubt_ms == shop.monitor.interval_ms and lapse.down_ms >= 39_000
+
+
+@pytest.mark.parametrize(("valid_s", "least_s", "most_s"), [(600, 30, 30), (10, 0.001, 11)])
+def test_a_good_verdict_lasts_until_it_expires_or_until_the_slow_poll(run, tmp_path, valid_s, least_s, most_s):
+    keep(tmp_path, "PostgreSQL", valid_s=valid_s)
+    assert least_s <= run(monitor("PostgreSQL", "db", password="secret"))[0].lasts_ms / 1000 <= most_s

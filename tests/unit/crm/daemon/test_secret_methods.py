@@ -35,6 +35,7 @@ def methods(told: list[tuple[int, dict[str, Any]]]) -> SecretMethods:
         settings=SimpleNamespace(nodes=[(1, "n1"), (2, "n2"), (3, "n3")], node_id=1, node_name="n1"),
         peers=SimpleNamespace(call=call),
         remotes=SimpleNamespace(on_secret=lambda resource, name, value: None),
+        executing=SimpleNamespace(monitor_now=lambda resource: None),
     )
     return SecretMethods(node)  # type: ignore[arg-type]
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from test_executor_core import STOPPED, World
 
 from agents.runner.exit_watch import ExitWatch
-from agents.types import AgentId
+from agents.types import AgentId, OperationResult
 
 
 def monitored(*intervals_ms: int) -> World:
@@ -42,6 +42,17 @@ def test_a_monitor_that_may_have_missed_the_crash_is_repeated_once() -> None:
     world.fire("web|monitor|60000")
     world.done()
     assert world.timers["web|monitor|60000"] == world.now + 60_000
+
+
+def test_a_result_that_lasts_postpones_the_next_monitor_but_not_an_event() -> None:
+    world = monitored(1000)
+    world.fire("web|monitor|1000")
+    world.done(OperationResult(0, lasts_ms=30_000))
+    assert world.timers["web|monitor|1000"] == world.now + 30_000
+    exits(world)
+    exits(world)
+    world.done(OperationResult(0, lasts_ms=30_000))
+    assert world.timers["web|monitor|1000"] == world.now
 
 
 def test_nothing_runs_without_a_monitor_or_before_its_start_delay() -> None:
