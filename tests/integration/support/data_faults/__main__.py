@@ -58,6 +58,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("service", choices=SERVICES)
     parser.add_argument("--nodes", type=int, choices=(2, 3), default=2)
     parser.add_argument("--half-dead", action="store_true", help="two links, and faults of cables and disks")
+    parser.add_argument("--idle", action="store_true", help="begin each random trial while the keepers rest")
     parser.add_argument("--faults", type=int, default=50)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--replay", nargs="+", metavar="STEPS", help="these trials instead of random ones")
@@ -72,10 +73,12 @@ def arguments() -> argparse.Namespace:
     whole = options.service in building.SITES
     year = plans.YEAR if options.nodes == 2 else plans.YEAR_OF_THREE
     patterns, last = (year, ("all-clear",)) if whole else (service.all_patterns, ())
-    if options.half_dead and whole:
-        parser.error(f"--half-dead is not for {options.service}; expected a database or folders")
+    if (options.half_dead or options.idle) and whole:
+        parser.error(f"--half-dead and --idle are not for {options.service}; expected a database or folders")
     patterns = plans.HALF_DEAD if options.half_dead else patterns
     at_random = plans.at_random(options.seed, options.nodes, options.faults, patterns)
+    if options.idle:
+        at_random = (plans.after_idle(line, options.nodes) for line in at_random)
     options.lines = [*(options.replay or at_random), *last]
     try:
         steps = plans.parse(" ".join(options.lines[options.skip :]), options.nodes)

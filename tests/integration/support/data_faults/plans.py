@@ -97,6 +97,7 @@ SITE_WORK = {
 }
 OTHERS = {
     "wait:S": "let seconds pass",
+    "idle:S": "let the clients rest for these seconds, and until an accident that follows has struck",
     "boot:N": "switch the node on",
     "heal": "end all faults; each trial ends with this",
     "unlag:N": "let the standby get its changes again",
@@ -263,10 +264,17 @@ def count_faults(steps: list[Step]) -> int:
     return sum(step.form not in OTHERS for step in steps)
 
 
+def after_idle(line: str, nodes: int) -> str:
+    """Return a trial whose first fault meets resting keepers. PostgreSQL writes once more 15 s after its clients."""
+    words = line.split()
+    first = next(at for at, step in enumerate(parse(line, nodes)) if step.form not in OTHERS)
+    return " ".join((*words[:first], "idle:35", *words[first:]))
+
+
 def names_in(patterns: tuple[str, ...]) -> set[str]:
     """Return the names of the steps that a service with these patterns has."""
     used = {word.partition(":")[0] for pattern in patterns for word in pattern.split()}
-    return used | {"crash", "pause", "cut", "kill", "fill-disk", "recovered", "unlag", "follows", "entitled"}
+    return used | {"crash", "pause", "cut", "kill", "fill-disk", "recovered", "unlag", "follows", "entitled", "idle"}
 
 
 def is_calm(steps: list[Step]) -> bool:

@@ -9,7 +9,7 @@ import re
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -120,6 +120,7 @@ class Trial:
         self._only_data = False
         self._last_accident = ("", "")
         self._background: list[threading.Thread] = []
+        self._idle, self._resumed = ExitStack(), 0.0
         self._afterwards: list[str] = []
         """Scripts that undo the trial's changes of the configuration."""
         self._accidents = sum(step.form in plans.ACCIDENTS for step in self._steps)
@@ -146,7 +147,8 @@ class Trial:
         if not self._accidents and (fenced := site.lab.fenced_since(began)):
             result.wrongs.append(Wrong(Check.PLANNED, f"{', '.join(fenced)} was fenced"))
         result.acknowledged = len(recording.acknowledged(writes))
-        result.gap_s = recording.longest_gap_s((each for each in writes if each.client == ADDRESS), began, time.time())
+        at_address = (each for each in writes if each.client == ADDRESS and each.began >= self._resumed)
+        result.gap_s = recording.longest_gap_s(at_address, max(began, self._resumed), time.time())
         return result
 
     def leaves_lab_usable(self) -> bool:
@@ -166,7 +168,10 @@ class Trial:
     def _take(self, step: Step) -> None:
         node = self._nodes[int(step.value)] if step.form.endswith(":N") else ""
         self._note(f"{step.name} {node}")
-        self._actions()[step.name](*([node] if node else [step.value] if step.form.endswith(":S") else []))
+        with self._idle.pop_all() as idle:
+            if step.form not in plans.ACCIDENTS and step.name not in ("lag", "pull"):
+                idle.close()  # The other steps wait for writes.
+            self._actions()[step.name](*([node] if node else [step.value] if step.form.endswith(":S") else []))
         if step.name in REHEARSED:
             self._last_accident = step.name, node
 
@@ -203,6 +208,7 @@ class Trial:
             "roll-back-stopped": self._roll_back_stopped,
             "roll-back-cut": self._roll_back_cut,
             "wait": time.sleep,
+            "idle": self._begin_idle,
             "boot": site.boot,
             "heal": site.heal,
             "served": self._served,
@@ -213,6 +219,11 @@ class Trial:
             "rehearse": self._rehearse,
             "compare": self._compare,
         }
+
+    def _begin_idle(self, seconds: float) -> None:
+        self._idle.enter_context(self._site.clients.resting())
+        time.sleep(seconds)
+        self._resumed = time.time()
 
     def _note(self, text: str) -> None:
         self._result.diary.append(f"{time.strftime('%T')} {text}")
