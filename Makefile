@@ -85,7 +85,7 @@ test-hosting: ## virtual machines and containers
 test-providers: ## the guides for rented servers, against a mock provider
 test-contracts: ## Debian's agents, systemd and Pacemaker's tools
 test-console test-databases test-folders test-sites test-packages test-recipes test-hosting test-providers test-contracts: setup
-	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
+	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts tests/simulation
 
 test-applications: setup ## sixteen real applications; ONLY=gitea,samba chooses among them
 	VIGIL_APPLICATIONS=$(ONLY) $(PYTEST) -q tests/integration/applications/test_applications.py
