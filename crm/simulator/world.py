@@ -11,6 +11,7 @@ import random
 from collections.abc import Callable, Iterable
 from functools import partial
 
+from agents.common.ticks import Ticks
 from crm.simulator.arbiter import NetworkArbiter
 from crm.simulator.checkers import Checkers, Sent
 from crm.simulator.clock import PPM, Clock, Violation, local_time, virtual_time
@@ -75,6 +76,8 @@ class World:
 
     def __init__(self, swarm: Swarm, rng: random.Random, trace: bool = False) -> None:
         self.swarm = swarm
+        self.has_ticks = True
+        """Otherwise each node sends its heartbeats in a rhythm of its own, as 0.5.0 does."""
         self.rng = rng
         self.clock = Clock()
         self.machines = {n: self._machine(n) for n in range(1, swarm.size + 1)}
@@ -150,7 +153,8 @@ class World:
         machine.no_evidence_since = self.clock.now
         machine.timer_due = machine.installed = machine.session = machine.refused = None
         machine.link_check_ms = 0
-        core = Node(self.swarm.config(node_id), machine.incarnation, store.durable)
+        ticks = Ticks(machine.disk.wall_ms() - local_time(self.clock.now, machine.offset_ms, machine.drift_ppm))
+        core = Node(self.swarm.config(node_id), machine.incarnation, store.durable, ticks if self.has_ticks else None)
         if self.swarm.codec:
             self.network.wires[node_id] = frames(
                 self.swarm.config(node_id), machine.incarnation, self.key_stage[node_id]

@@ -18,7 +18,8 @@ import signal
 from dataclasses import replace
 from typing import Any
 
-from agents.common.process.clock import now_ms, wall_ms
+from agents.common.linux.syscalls import release_free_memory
+from agents.common.process.clock import now_ms, shared_ticks, wall_ms
 from agents.common.process.disk_thread import DiskThread
 from messaging.config import MessagingConfig, TieBreakerType
 from messaging.daemon import electorate_requests, queries, reload
@@ -88,7 +89,7 @@ class Daemon:
         self._store.begin()
         for note in self._store.notes:
             log.warning(note)
-        self._node = Node(config, self._store.incarnation, self._store.durable)
+        self._node = Node(config, self._store.incarnation, self._store.durable, shared_ticks())
         listed = [node.node_id for node in config.nodes]
         incarnation = self._store.incarnation
         self._frames = FrameCodec(
@@ -140,6 +141,7 @@ class Daemon:
             await self._network.start(loop)
             gc.collect()
             gc.freeze()  # the objects so far are permanent, so collections can skip them
+            release_free_memory()
             log.info("node %s of cluster %s is up", self._config.node(self._config.node_id).name, self._config.cluster)
             self._handle(Started())
             if self._probe is not None:
@@ -236,7 +238,7 @@ class Daemon:
         self._timer = None
         self._handle(TimerFired())
         if now_ms() >= self._risks_due_ms:
-            self._risks_due_ms = now_ms() + RISKS_MS
+            self._risks_due_ms = shared_ticks().after(now_ms(), RISKS_MS)
             self._tell_risks()
             self._greetings.tell_time()
             self._save_last_quorum()
@@ -372,13 +374,7 @@ class Daemon:
                     }
                 return answer
             case "risks":
-                found = self._find_risks()
-                return {
-                    "risks": list(found),
-                    "values": [each.to_json() for each in found],
-                    "read_only_risk": self._writer.read_only_risk,
-                    "last_quorum": self._newest_state(),
-                }
+                return self._risks_answer(with_equipment=bool(parameters.get("with_equipment")))
             case "keys":
                 return self._keys.status()
             case "doctor":
@@ -416,6 +412,20 @@ class Daemon:
             case "links":
                 return self._links_answer()
         raise ValueError(f"unknown query {name!r}: expected status, links, keys or quorum")
+
+    def _risks_answer(self, *, with_equipment: bool) -> dict[str, Any]:
+        """`with_equipment` adds the answers about watchdog and links. That about links is empty while all are sound."""
+        found = self._find_risks()
+        answer = {
+            "risks": list(found),
+            "values": [each.to_json() for each in found],
+            "read_only_risk": self._writer.read_only_risk,
+            "last_quorum": self._newest_state(),
+        }
+        if not with_equipment:
+            return answer
+        links = {} if self._network.is_sound() else self._links_answer()
+        return {**answer, "watchdog": self._watchdog_answer(), "links": links}
 
     def _links_answer(self) -> dict[str, Any]:
         rejected = {reason.value: count for reason, count in self._frames.rejected.items()}

@@ -77,6 +77,8 @@ def find_risks(node: Node, trouble: str) -> tuple[Risk, ...]:
         for node_id, name in sorted(node.names.items())
         if node_id in node.detector.alive and node_id not in members | gone and not node.streams.has(node_id)
     ]
+    if not (unconnected or any(row.flags & RowFlag.TIE_BREAKER_SILENT for row in node.matrix.rows().values())):
+        return ()  # This runs every few seconds, and the standing is needed only for these two.
     return risks.find(standing(node), node.names, members, trouble, unconnected)
 
 

@@ -214,6 +214,16 @@ class LinkMonitor:
         ]
         return [link for *_, link in sorted(heard)]
 
+    def is_calm(self, now_us: int) -> bool:
+        """Return whether all peers were up on all their links at the last review, and still are."""
+        since_us = now_us - self._warntime_us
+        return all(path.state is LinkState.UP and path.heard_us >= since_us for path in self._paths.values())
+
+    def is_sound(self, now_us: int) -> bool:
+        """Return whether no link to a peer is silent, flaps, or needs unicast packets in place of its group."""
+        paths = self._paths.values()
+        return self.is_calm(now_us) and not any(each.by_unicast or each.flaps.status(now_us) for each in paths)
+
     def review(self, now_us: int, fallback: Iterable[int]) -> list[Report]:
         """Update the state of all links, and return log messages about changes.
 

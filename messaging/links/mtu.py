@@ -74,6 +74,15 @@ class MtuProbe:
     def lost_bytes(self, path: Path) -> int | None:
         return self._verdicts[path].lost_bytes if path in self._verdicts else None
 
+    @property
+    def has_findings(self) -> bool:
+        return any(each.lost_bytes for each in self._verdicts.values())
+
+    @property
+    def due_us(self) -> int:
+        """The time at which the next round ends or begins."""
+        return min((*self._due_us.values(), *(each.end_us for each in self._rounds.values())), default=0)
+
     def step(self, ends: Mapping[Path, tuple[str, str]], now_us: int) -> None:
         """End the rounds that are over, and begin those that are due. `ends`: both addresses of each working path."""
         for path in [path for path, each in self._rounds.items() if each.end_us <= now_us]:

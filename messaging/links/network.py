@@ -90,6 +90,8 @@ class Network:
         self._on_control = on_control
         self.streams.lines = {link.number: link for link in self.links if isinstance(link, SerialLink)}
         self._check_due_us = self._renew_due_us = 0
+        self._calm_until_us = 0
+        """Until then a check has nothing to do, as long as all peers are heard on all links."""
         self._stay_us: dict[int, int] = {}
         self._refusal_us = 0
         self.retime(timers)
@@ -202,6 +204,7 @@ class Network:
 
     def _watch(self, configs: list[MessagingConfig]) -> None:
         """Expect packets on the links of these configurations."""
+        self._calm_until_us = 0
         count = max(len(config.links) for config in configs)
         on: list[set[int]] = [set() for _ in range(count)]
         for config in configs:
@@ -284,7 +287,7 @@ class Network:
                 beside = self.monitor.needs_unicast(number, now) if number in self._fallback else ()
                 head = HEARTBEAT if self._is_serial(number) else b""
                 link.send(self.frames.pack(number, head + reports + payload), beside)
-        if now >= self._check_due_us:
+        if now >= self._check_due_us and not (now < self._calm_until_us and self.monitor.is_calm(now)):
             self._check_due_us = now + CHECK_US
             self.check(now)
 
@@ -407,7 +410,7 @@ class Network:
         """Review the links. Log changes, and move streams away from links that have become silent."""
         for report in self.monitor.review(now, self._fallback):
             log.log(report.level, report.text)
-        renew = now >= self._renew_due_us
+        renew, self._calm_until_us = now >= self._renew_due_us, 0
         if renew:
             self._renew_due_us = now + RENEW_US
         heard: set[int] = set()
@@ -428,12 +431,18 @@ class Network:
                 if each.number not in heard:
                     each.renew()
             self._sizes.step(self._working_ends(now), now)
+            if len(self.links) == 1 and not self._fallback:  # Otherwise packets or streams may have to change ways.
+                self._calm_until_us = self._sizes.due_us
 
     def _working_ends(self, now: int) -> dict[tuple[int, int], tuple[str, str]]:
         """Return both addresses of each network over which a peer is heard, by link and peer."""
         networks = {each.number: each for each in self.links if isinstance(each, UdpLink) and self._next is None}
         paths = ((link, peer) for peer in self._peers for link in self.monitor.fresh_links(peer, now))
         return {(link, peer): ends for link, peer in paths if link in networks and (ends := networks[link].ends(peer))}
+
+    def is_sound(self) -> bool:
+        """Return whether `messaging.links.silent_links` would find nothing in the `status`."""
+        return self.monitor.is_sound(now_us()) and not self._sizes.has_findings
 
     def status(self) -> list[dict[str, Any]]:
         """Return the state of all links, for `query("links")`."""

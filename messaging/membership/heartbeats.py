@@ -1,10 +1,12 @@
 """Decides when this node sends a heartbeat, and what is in it. No I/O.
 
-The node sends a heartbeat every `keepalive`. It sends one earlier if there is news, or if another node asks for one.
+The node sends a heartbeat at each tick of `keepalive` (`agents.common.ticks`), so that one wake-up both sends and
+receives. It sends one earlier if there is news, or if another node asks for one.
 """
 
 from __future__ import annotations
 
+from agents.common.ticks import Ticks
 from messaging.config import Timers
 from messaging.effects import SendDatagram
 from messaging.membership.connectivity_matrix import Matrix
@@ -23,15 +25,25 @@ GOODBYE_BEAT_MS = 20
 
 
 class OwnHeartbeats:
-    """This node's own heartbeats. `due_ms`: when to send the next one."""
+    """This node's own heartbeats. `due_ms`: when to send the next one.
+
+    Without `ticks`, each heartbeat follows `keepalive` after the last one, as on a node of 0.5.0.
+    """
 
     def __init__(
-        self, timers: Timers, matrix: Matrix, detector: FailureDetector, ordering: Ordering, streams: PeerStreams
+        self,
+        timers: Timers,
+        matrix: Matrix,
+        detector: FailureDetector,
+        ordering: Ordering,
+        streams: PeerStreams,
+        ticks: Ticks | None,
     ) -> None:
         self.due_ms = 0
         self.last_ms = 0
         self.plain = True
         """True if the last heartbeat had only this node's own row: the next one repeats it if there is no news."""
+        self._ticks = ticks
         self._matrix = matrix
         self._detector = detector
         self._ordering = ordering
@@ -48,6 +60,10 @@ class OwnHeartbeats:
     def begin(self, now_ms: int) -> None:
         """Send the first heartbeat now."""
         self.due_ms = self.last_ms = now_ms
+
+    def tick_after(self, now_ms: int) -> int:
+        """Return the time of the next regular heartbeat."""
+        return now_ms + self._keepalive_ms if self._ticks is None else self._ticks.after(now_ms, self._keepalive_ms)
 
     def soon(self) -> None:
         """Send the next heartbeat at once, because it has news for the others."""
@@ -75,11 +91,11 @@ class OwnHeartbeats:
         self._matrix.changed = False
         self.last_ms = now_ms
         late = self._detector.late()
-        spacing_ms = 2 * self._hurry_ms if late else self._keepalive_ms
-        self.due_ms = now_ms + (GOODBYE_BEAT_MS if goodbye else spacing_ms)
+        usual_ms = now_ms + 2 * self._hurry_ms if late else self.tick_after(now_ms)
+        self.due_ms = now_ms + GOODBYE_BEAT_MS if goodbye else usual_ms
         relayed: tuple[tuple[Row, int], ...] = ()
         if now_ms >= self._relay_due_ms:  # not with every beat: in a large cluster that starts, all change at once
-            self._relay_due_ms = now_ms + self._keepalive_ms
+            self._relay_due_ms = self.tick_after(now_ms)
             relayed = self._matrix.to_relay(now_ms)
         streamless = self._streams.missing(self._detector.alive)
         self.plain = not (relayed or late or streamless)

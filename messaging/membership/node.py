@@ -19,6 +19,7 @@ Before half of the cluster claims quorum, the agreement waits until this node ha
 
 from __future__ import annotations
 
+from agents.common.ticks import Ticks
 from messaging.config import MessagingConfig, TieBreakerType, Timers
 from messaging.effects import (
     CrmAttached,
@@ -94,7 +95,7 @@ def _look_limit_ms(config: MessagingConfig) -> int:
 class Node:
     """The core of one node's messaging, without I/O. `handle` takes an event and returns the effects."""
 
-    def __init__(self, config: MessagingConfig, incarnation: int, durable: Durable) -> None:
+    def __init__(self, config: MessagingConfig, incarnation: int, durable: Durable, ticks: Ticks | None = None) -> None:
         me = config.node(config.node_id)
         self.config = config
         self.me = Member(me.node_id, me.name, incarnation)
@@ -111,7 +112,7 @@ class Node:
         self.streams = PeerStreams(me.node_id, self._timers.deadtime_ms, self._out)
         self.view: View | None = None
         self._ready_due_ms: int | None = None
-        self._beats = OwnHeartbeats(config.timers, self.matrix, self.detector, self.ordering, self.streams)
+        self._beats = OwnHeartbeats(config.timers, self.matrix, self.detector, self.ordering, self.streams, ticks)
         self._at_rest = False
         self._others_due_ms = NEVER_MS
         """Time of the next timer that is neither for a heartbeat nor for a silent peer."""
@@ -185,15 +186,18 @@ class Node:
             if self.due_ms is None or now_ms >= self.due_ms:
                 return None
             self.crm.vouch(now_ms)
-            return []  # `due_ms` may now be too early; that timer sets it again
+            return []  # `due_ms` may now be too early; a heartbeat or that timer sets it again
         if not isinstance(event, TimerFired) or not self._beats.due_ms <= now_ms < self._others_due_ms:
             return None
-        beat_due_ms = now_ms + self._timers.keepalive_ms
+        beat_due_ms = self._beats.tick_after(now_ms)
         if not self.detector.in_time(now_ms, beat_due_ms):
             return None
         beat = self._beats.repeat(now_ms, beat_due_ms)
         if beat is None:
             return None
+        if self._others_due_ms <= beat_due_ms:  # That is usually the limit for crm's vouching, which has moved since.
+            self._set_due(now_ms)
+            return [beat]
         self.due_ms, self._spins = min(beat_due_ms, self._others_due_ms), 0
         if self.detector.due_ms is not None and self.detector.due_ms < self.due_ms:
             self.due_ms = self.detector.due_ms

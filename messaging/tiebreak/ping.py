@@ -9,7 +9,8 @@ whenever the cluster is, and that a half without network cannot reach. Usually t
 A group of targets counts as one target. It answers if one of them does, or (`need = "all"`) if all do in one round.
 
 A round sends one request to every target. It ends when the answers are enough, or after `timeout_ms`. An urgent round
-repeats the requests within its time, so that a single lost packet does not change the result.
+repeats the requests within its time, so that a single lost packet does not change the result. While the targets
+answer, the rounds begin at ticks (`agents.common.ticks`). They run on plain timers, which cost less than a task.
 """
 
 from __future__ import annotations
@@ -18,10 +19,11 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from agents.common.net.echo import Echo
 from agents.common.net.echo import checksum as checksum  # Its import path up to 0.4.0.
+from agents.common.process.clock import now_ms, shared_ticks
 from messaging.config import Endpoint, MessagingConfig, TieBreakerConfig
 from messaging.errors import SetupError
 from messaging.links.udp import make_room_for_absent_hosts, resolve
@@ -67,6 +69,11 @@ class _Icmp:
         self._echo.socket.close()
 
 
+class _Round(NamedTuple):
+    is_urgent: bool
+    connects: list[asyncio.Task[None]]
+
+
 class PingTieBreaker:
     """The ping tie-breaker. A half of the cluster has evidence while at least one target, or one group of targets,
     answers.
@@ -80,12 +87,12 @@ class PingTieBreaker:
         self._icmp_targets: list[tuple[socket.AddressFamily, str, str]] = []
         self._tcp_targets: list[tuple[socket.AddressFamily, tuple[str, int], str]] = []
         self._answered: dict[str, bool] = {}
-        self._fresh: asyncio.Event = asyncio.Event()
         self._sequence = 0
         self._first_of_round = 0
-        self._wake = asyncio.Event()
-        self._urgent = False
-        self._task: asyncio.Task[None] | None = None
+        self._is_asked = False
+        """The next round is urgent, and begins as soon as the present one has ended."""
+        self._round: _Round | None = None
+        self._timer: asyncio.Handle | None = None
 
     def start(self, on_change: Tell) -> None:
         """Begin to check the targets. Raise SetupError if ICMP is not permitted here or a target does not resolve."""
@@ -106,7 +113,7 @@ class PingTieBreaker:
                         "net.ipv4.ping_group_range); run as root or give host:port"
                     ) from None
             self._icmp_targets.append((family, address[0], target))
-        self._task = asyncio.get_running_loop().create_task(self._run())
+        self._timer = asyncio.get_running_loop().call_soon(self._begin_round)
 
     async def settle(self, on_change: Tell) -> None:
         """Do nothing: each node pings by itself."""
@@ -120,8 +127,10 @@ class PingTieBreaker:
 
     def ask(self) -> None:
         """Check now. Only results from now on count."""
-        self._urgent = True
-        self._wake.set()
+        self._is_asked = True
+        if self._round is None and self._timer is not None:
+            self._timer.cancel()
+            self._timer = asyncio.get_running_loop().call_soon(self._begin_round)
 
     def status(self) -> dict[str, Any]:
         return {"targets": dict(self._answered), "holds": self._evidence.holds}
@@ -133,43 +142,43 @@ class PingTieBreaker:
         return f"no answer from {', '.join(self._answered)}"
 
     def close(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
+        self._stop()
         for icmp in self._icmp.values():
             icmp.close()
 
-    async def _run(self) -> None:
-        while True:
-            urgent, self._urgent = self._urgent, False
-            self._wake.clear()
-            answered = await self._round(urgent)
-            if (self._evidence.round(answered, urgent) or urgent) and self._on_change is not None:
-                self._on_change(self._evidence.holds)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._config.interval_ms / 1000):
-                    await self._wake.wait()
+    def _stop(self) -> None:
+        """Cancel the timer, and give up the present round."""
+        if self._timer is not None:
+            self._timer.cancel()
+        for connect in self._round.connects if self._round else ():
+            connect.cancel()
+        self._round = self._timer = None
 
-    async def _round(self, urgent: bool) -> bool:
-        repeats = URGENT_REPEATS if urgent else 1
-        part_s = self._config.timeout_ms / 1000 / repeats
-        self._fresh.clear()
+    def _begin_round(self) -> None:
+        connects = [asyncio.create_task(self._connect(*target)) for target in self._tcp_targets]
+        self._round, self._is_asked = _Round(self._is_asked, connects), False
         self._first_of_round = self._sequence + 1
-        for target in self._answered:
-            self._answered[target] = False
-        connects = [asyncio.ensure_future(self._connect(*target)) for target in self._tcp_targets]
-        try:
-            for _ in range(repeats):
-                for family, address, _ in self._icmp_targets:
-                    self._sequence = self._sequence % 0xFFFF + 1
-                    self._icmp[family].request(address, self._sequence)
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(part_s):
-                        await self._fresh.wait()
-                        return True
-            return False
-        finally:
-            for connect in connects:
-                connect.cancel()
+        self._answered = dict.fromkeys(self._answered, False)
+        repeats = URGENT_REPEATS if self._round.is_urgent else 1
+        self._request(self._round, repeats, self._config.timeout_ms / 1000 / repeats)
+
+    def _request(self, present: _Round, repeats: int, part_s: float) -> None:
+        if not repeats:
+            self._end_round(present, answered=False)
+            return
+        for family, address, _ in self._icmp_targets:
+            self._sequence = self._sequence % 0xFFFF + 1
+            self._icmp[family].request(address, self._sequence)
+        self._timer = asyncio.get_running_loop().call_later(part_s, self._request, present, repeats - 1, part_s)
+
+    def _end_round(self, ended: _Round, *, answered: bool) -> None:
+        self._stop()
+        now, interval_ms = now_ms(), self._config.interval_ms
+        # Rounds without an answer keep their full distance, because `tko` of them end the evidence.
+        pause_ms = shared_ticks().after(now, interval_ms) - now if answered else interval_ms
+        self._timer = asyncio.get_running_loop().call_later(0 if self._is_asked else pause_ms / 1000, self._begin_round)
+        if (self._evidence.round(answered, ended.is_urgent) or ended.is_urgent) and self._on_change is not None:
+            self._on_change(self._evidence.holds)
 
     def _on_reply(self, sequence: int, source: str) -> None:
         if sequence < self._first_of_round and self._first_of_round - sequence < 0x8000:
@@ -181,8 +190,8 @@ class PingTieBreaker:
     def _note(self, target: str) -> None:
         """Note that a target has answered in this round."""
         self._answered[target] = True
-        if self._is_evidence():
-            self._fresh.set()
+        if self._round is not None and self._is_evidence():
+            self._end_round(self._round, answered=True)
 
     def _is_evidence(self) -> bool:
         if any(self._answered[target] for target in self._config.targets):

@@ -284,7 +284,7 @@ def test_evidence_that_comes_or_goes_after_the_split_changes_the_verdict() -> No
     world.set_evidence(2, True)
     world.run_for(LEAST_SETTLE_MS - 100)
     assert not view(world, 2).quorate, "the peer may still be heard"
-    world.wait(lambda: view(world, 2).quorate, 200, "quorum by evidence")
+    world.wait(lambda: view(world, 2).quorate, 450, "quorum by evidence")  # The tie-breaker answers within 300 ms.
     world.set_evidence(2, False)
     world.wait(lambda: not view(world, 2).quorate, 100, "no quorum without")
 

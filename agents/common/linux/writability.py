@@ -6,6 +6,7 @@ Its flags do not say that. Since Linux 6.12, ext4 refuses all writes after an er
 from __future__ import annotations
 
 import errno
+import io
 import os
 import threading
 from contextlib import suppress
@@ -62,8 +63,10 @@ def _count_errors(folder: Path) -> int:
     """Return the errors that ext4 has met since its last check (Linux's Documentation/admin-guide/ext4.rst)."""
     number = folder.stat().st_dev
     with suppress(OSError, ValueError):  # It is another file system.
-        device = (SYSTEM / f"dev/block/{os.major(number)}:{os.minor(number)}").readlink().name
-        return int((SYSTEM / "fs/ext4" / device / "errors_count").read_text(encoding="ascii"))
+        # Messaging asks every two seconds, and pathlib would take most of that time.
+        device = os.readlink(f"{SYSTEM}/dev/block/{os.major(number)}:{os.minor(number)}").rpartition("/")[2]  # noqa: PTH115
+        with io.FileIO(f"{SYSTEM}/fs/ext4/{device}/errors_count") as counter:
+            return int(counter.read(io.DEFAULT_BUFFER_SIZE))
     return 0
 
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import time
+from functools import cache
+
+from agents.common.ticks import Ticks
 
 
 def now_ms() -> int:
@@ -12,3 +15,9 @@ def now_ms() -> int:
 def wall_ms() -> int:
     """Return the time since 1970. It can jump, so it is only for people and for other nodes."""
     return time.time_ns() // 1_000_000
+
+
+@cache
+def shared_ticks() -> Ticks:
+    """Return the ticks that this process shares with the other daemons."""
+    return Ticks((time.time_ns() - time.monotonic_ns()) // 1_000_000)

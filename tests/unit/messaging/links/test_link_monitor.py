@@ -160,3 +160,25 @@ def test_reports_that_do_not_decode_are_refused_and_nothing_else_raises(data: by
     except Malformed:
         return
     assert data.endswith(rest)
+
+
+def is_sound_after(line: Line, beats: int, *links: int) -> bool:
+    for _ in range(beats):
+        line.beat(*links)
+    return line.ends[1].is_sound(line.now_us)
+
+
+def test_links_are_sound_only_while_each_is_heard() -> None:
+    line = Line(links=2)
+    assert not is_sound_after(line, 10, 0)
+    assert is_sound_after(line, 10, 0, 1)
+    assert not line.ends[1].is_calm(line.now_us + WARN_MS * 1000), "a silence shows before the next review"
+    assert not is_sound_after(line, 10, 0)
+
+
+def test_a_link_that_needs_unicast_packets_is_not_sound() -> None:
+    line = Line()
+    assert is_sound_after(line, 10, 0)
+    line.group = {1: False, 2: False}
+    assert not is_sound_after(line, 20, 0)
+    assert line.ends[1].is_calm(line.now_us)
