@@ -94,6 +94,7 @@ class PowerReports:
         self._devices: dict[str, Device] = {}
         self._levels: tuple[Level, ...] = ()
         self._attributes: Mapping[str, Mapping[str, str]] = {}
+        self._wirings: dict[tuple[str, str], str] = {}
         self._new: dict[tuple[str, str], tuple[Report, int]] = {}
         """The pairs that were never asked in their present wiring and incarnation, with the time of that news."""
 
@@ -102,6 +103,7 @@ class PowerReports:
     ) -> None:
         self._devices = {device.id: device for device in devices if device.reports_power}
         self._levels = tuple(levels)
+        self._wirings = {}
         self._attributes = attributes
 
     # --- what is known -----------------------------------------------------------------------------------------------
@@ -132,7 +134,9 @@ class PowerReports:
         return report.device in hosts and any(self.said(name, report.target) is Said.ON for name in hosts)
 
     def _report(self, device: str, target: str) -> Report:
-        wiring, known = _wiring(self._devices[device], target), self._reports.get((device, target))
+        if (device, target) not in self._wirings:  # The schedule needs it every few seconds.
+            self._wirings[device, target] = _wiring(self._devices[device], target)
+        wiring, known = self._wirings[device, target], self._reports.get((device, target))
         return known if known is not None and known.wiring == wiring else Report(device, target, wiring)
 
     def _is_used(self, device: str, target: str) -> bool:

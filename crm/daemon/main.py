@@ -55,12 +55,16 @@ def main(argv: list[str] | None = None) -> int:
     from concurrent.futures import ThreadPoolExecutor
 
     with kept("crm"):
+        from agents.common.process.clock import shared_ticks
         from agents.common.process.heap import Heap
+        from crm.daemon.base import clock
         from crm.daemon.base.forkserver import serve as serve_commands
         from crm.daemon.methods import register
         from crm.daemon.node.assembly import Node
         from crm.daemon.observers.assembly import Observers
         from crm.daemon.scheduler.client import PolicyClient
+
+    clock.ticks = shared_ticks()
 
     async def serve() -> int:
         loop = asyncio.get_running_loop()

@@ -37,6 +37,22 @@ subprocess.run(sys.argv[1], shell=True, check=True)
 later = routing.read(["d0"], ["192.0.2.2"])["d0"]
 print(*sorted(map(str, before.own - later.own)), later.resets != before.resets or not later.is_up)
 """
+NEWS = """
+import subprocess, sys
+from agents.checks import inputs
+from agents.checks.check import Check, Result
+from crm.daemon.observers import routing
+time_s = 0
+reader, question = routing.RouteReader(lambda: time_s), (frozenset(["d0"]), frozenset())
+address = Check("address", "ip", {"active": False, "nic": "d0"})
+first, before = reader.read(question), inputs.describe(address, Result())
+print(reader.recall(question) == first, before is not None and inputs.describe(address, Result()) == before)
+time_s = routing.VALID_S
+print(reader.recall(question))
+reader.read(question)
+subprocess.run(sys.argv[1], shell=True, check=True)
+print(reader.recall(question), reader.recall(question), inputs.describe(address, Result()) != before)
+"""
 WITNESS = """
 import asyncio, subprocess, sys
 from types import SimpleNamespace as Some
@@ -155,3 +171,19 @@ def test_an_address_without_a_network_names_an_interface_that_is_down(
 ) -> None:
     network.run(f"ip address add 192.0.2.1/24 dev d0; {change}")
     assert network.operate("start", ip="192.0.2.9")["reason"].endswith(advice)
+
+
+@pytest.mark.parametrize(
+    ("change", "concerns_the_address"),
+    [
+        ("ip route del default", False),
+        ("ip link set d0 down", True),
+        ("ip address flush dev d0; ip address add 192.0.2.1/25 dev d0", True),
+    ],
+)
+@pytest.mark.usefixtures("far")
+def test_a_reading_of_the_network_is_reused_only_until_the_kernel_shows_a_change(
+    network: Namespace, change: str, concerns_the_address: bool
+) -> None:
+    network.run("ip -6 address flush dev d0")  # The end of its test for duplicates would be news.
+    assert python(network, NEWS, change) == ["True True", "None", f"None None {concerns_the_address}"]

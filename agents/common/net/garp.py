@@ -138,13 +138,18 @@ def listed_addresses(family: int, containing: bytes = b"") -> Iterator[tuple[int
 
     Entries without the bytes `containing` are skipped, which saves time on a machine with many addresses.
     """
+    for head, address in address_entries(family, containing):
+        flags, index = struct.unpack("=2xBxI", head)
+        yield index, address, not flags & _NOT_YET
+
+
+def address_entries(family: int, containing: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    """Yield each address after its `struct ifaddrmsg`, which has its prefix length, flags, scope and interface."""
     request = struct.pack("=IHHIIBBBBI", 24, _GET_ADDRESSES, _REQUEST_DUMP, 1, 0, family, 0, 0, 0, 0)
-    for entry in (each for each in netlink_list(request, _NEW_ADDRESS) if containing in each):
-        its_family, flags, index = struct.unpack_from("=BxBxI", entry)
-        if its_family == family:
-            # On a point-to-point link, `_ADDRESS` is that of the peer, and `_LOCAL` is our own.
-            values = netlink_attributes(entry[8:])
-            yield index, values.get(_LOCAL, values.get(_ADDRESS, b"")), not flags & _NOT_YET
+    for entry in (each for each in netlink_list(request, _NEW_ADDRESS) if containing in each and each[0] == family):
+        # On a point-to-point link, `_ADDRESS` is that of the peer, and `_LOCAL` is our own.
+        values = netlink_attributes(entry[8:])
+        yield entry[:8], values.get(_LOCAL, values.get(_ADDRESS, b""))
 
 
 def netlink_list(request: bytes, wanted: int) -> Iterator[bytes]:

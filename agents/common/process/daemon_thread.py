@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
+from contextlib import suppress
 from typing import TypeVar
 
 _Result = TypeVar("_Result")
@@ -13,14 +13,28 @@ _Result = TypeVar("_Result")
 
 async def in_loose_thread(work: Callable[[], _Result]) -> _Result:
     """Call a function that may never return. Unlike a thread of a pool, it does not hold up the end of the process."""
-    future: Future[_Result] = Future()
-    future.set_running_or_notify_cancel()
+    run, result = errand(work)
+    threading.Thread(target=run, daemon=True).start()
+    return await result
+
+
+def errand(work: Callable[[], _Result]) -> tuple[Callable[[], None], asyncio.Future[_Result]]:
+    """Return a function with which another thread does some work, and the future of its result."""
+    loop = asyncio.get_running_loop()
+    future: asyncio.Future[_Result] = loop.create_future()
+
+    def settle(setter: Callable[..., None], value: object) -> None:
+        if not future.cancelled():
+            setter(value)
+
+    def deliver(setter: Callable[..., None], value: object) -> None:
+        with suppress(RuntimeError):  # The loop has ended.
+            loop.call_soon_threadsafe(settle, setter, value)
 
     def run() -> None:
         try:
-            future.set_result(work())
+            deliver(future.set_result, work())
         except Exception as error:  # The caller gets it.
-            future.set_exception(error)
+            deliver(future.set_exception, error)
 
-    threading.Thread(target=run, daemon=True).start()
-    return await asyncio.wrap_future(future)
+    return run, future

@@ -14,12 +14,13 @@ import asyncio
 import contextlib
 import logging
 from enum import Enum
+from functools import partial
 from typing import Any, Final, Protocol
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.core.events.clock import STAMP_BYTES
-from crm.daemon.base.clock import now_ms
+from crm.daemon.base.clock import at_tick, now_ms
 from crm.daemon.base.host import DaemonHost
 from crm.daemon.base.journal import Journal
 from crm.daemon.base.tasks import Tasks
@@ -115,6 +116,7 @@ class Group:
         self._on_their_way: dict[int, tuple[Topic, int]] = {}
         """By messaging's token: the topic and the number of each multicast whose fate is unknown."""
         self._vouched_ms = 0
+        self._vouching: asyncio.Handle | None = None
         self._view_waits = False
         """True while messaging is in a view that the receiver has not got yet."""
         self._withdraws = False
@@ -145,7 +147,7 @@ class Group:
         """Handle the events of one connection until it ends."""
         self.client, self._vouched_ms, self._withdraws = client, 0, False
         self._receiver.on_connected(client)
-        vouching = asyncio.create_task(self._vouch(client))
+        self._vouching = asyncio.get_running_loop().call_soon(self._vouch, client)
         try:
             loop = asyncio.get_running_loop()
             began_s = loop.time()
@@ -160,7 +162,7 @@ class Group:
                     await asyncio.sleep(0)
                     began_s = loop.time()
         finally:
-            vouching.cancel()
+            self._vouching.cancel()
             self.client = None
             if self.leaving.is_set():
                 self._parting = client
@@ -198,10 +200,9 @@ class Group:
                 async with asyncio.timeout(GOODBYE_S):
                     await self._parting.leave()
 
-    async def _vouch(self, client: MessagingClient) -> None:
-        while True:
-            self.vouch_when_due()
-            await asyncio.sleep(client.vouch_interval_ms / 1000 / VOUCHES_PER_INTERVAL)
+    def _vouch(self, client: MessagingClient) -> None:
+        self._vouching = at_tick(partial(self._vouch, client), client.vouch_interval_ms // VOUCHES_PER_INTERVAL)
+        self.vouch_when_due()
 
     def vouch_when_due(self) -> None:
         """Vouch for this crm when it is time. Long work calls this between its steps.

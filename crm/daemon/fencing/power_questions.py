@@ -23,7 +23,7 @@ from agents.common.ipc.errors import ApiError
 from agents.common.linux.durable import write_atomically
 from agents.types import ExecStatus, OperationResult
 from crm.core.fencing.configuration import FenceConfiguration
-from crm.daemon.base.clock import now_ms
+from crm.daemon.base.clock import now_ms, until_tick
 from crm.daemon.base.peers import Peers
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.fencing.host import FencingHost, rest_of_group
@@ -33,8 +33,7 @@ from fencing.known_targets import KnownTargets
 from fencing.power_reports import NEVER_MS, Report, Said, said_in_words
 from messaging.types import Member
 
-LOOK_S: Final = 2.5
-"""Time between two looks at the schedule."""
+ASK_AGAIN_S: Final = 0.25
 REPLY_S: Final = 5.0
 """Time for a member's reply."""
 TELL: Final = "fence_power_reports"
@@ -104,7 +103,7 @@ class PowerQuestions:
 
     async def _look(self) -> None:
         while self._devices():
-            await asyncio.sleep(LOOK_S)
+            await until_tick()
             lives = {name: member.incarnation for name, member in self._members().items()}
             if self._host.name not in lives or len(lives) < 2:
                 continue
@@ -181,7 +180,7 @@ class PowerQuestions:
                 await self._peers.call(member, TELL, {"reports": told})
             except ApiError as error:
                 if error.code == errors.UNAVAILABLE:  # The view has changed.
-                    await asyncio.sleep(LOOK_S / 10)
+                    await asyncio.sleep(ASK_AGAIN_S)
                     continue
             return
 

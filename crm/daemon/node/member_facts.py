@@ -1,6 +1,6 @@
 """Lets all members know the faults that only one of them can see: its links, watchdog, tie-breaker, disk and daemons.
 
-Theory of operation. A member looks at itself for each status, and every `LOOK_S`. It exchanges its
+Theory of operation. A member looks at itself for each status, and every `LOOK_MS`. It exchanges its
 facts with the members that lack them, so a calm cluster sends nothing. It also asks those that have reported a fault,
 so that a repair shows everywhere at once. The facts of a member are forgotten when it leaves.
 """
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from crm.daemon.node.assembly import Node
     from messaging.types import View
 
-LOOK_S: Final = 10.0
+LOOK_MS: Final = 10_000
 ANSWER_S: Final = 1.0
 GOES_ON: Final = (
     "Changes take effect, but are not safe until you repair that disk "
@@ -74,7 +74,7 @@ class MemberFacts:
     async def watch(self) -> None:
         """Keep looking, also if no client asks this member."""
         while True:
-            await asyncio.sleep(LOOK_S)
+            await clock.until_tick(LOOK_MS)
             await self.of_all()
 
     async def _read_disk(self) -> None:
@@ -125,8 +125,9 @@ class MemberFacts:
         links: dict[str, Any] = {}
         unanswered = []
         try:
-            risks += await self._risks()
-            links = await node.group.ask_messaging("links")
+            answer = await node.group.ask_messaging("risks", with_equipment=True)
+            risks += self._risks(answer, await self._part(answer, "watchdog"))
+            links = await self._part(answer, "links")
         except (ApiError, TimeoutError) as error:
             # Messaging on corosync refuses questions that it has no answer to.
             if not (isinstance(error, ApiError) and error.code == errors.REFUSED):
@@ -156,10 +157,13 @@ class MemberFacts:
             return WAITS
         return STAYS_OUT if self._node.stays_out else GOES_ON
 
-    async def _risks(self) -> list[Risk]:
+    async def _part(self, answer: Mapping[str, dict[str, Any]], name: str) -> dict[str, Any]:
+        """Return a part of messaging's answer. Messaging on corosync, or of 0.5.0, needs a question for each."""
+        return answer[name] if name in answer else await self._node.group.ask_messaging(name)
+
+    def _risks(self, answer: Mapping[str, Any], watchdog: dict[str, Any]) -> list[Risk]:
         """Return why the next fault could cost the cluster its quorum, or its fencing by watchdogs."""
         node = self._node
-        answer, watchdog = await node.group.ask_messaging("risks"), await node.group.ask_messaging("watchdog")
         self.last_quorum = answer.get("last_quorum")
         writable = node.cib.writable.is_set()  # If not, the complaint says more about this node's disk.
         found = [each for each in _risks_in(answer) if writable or each != answer.get("read_only_risk")]

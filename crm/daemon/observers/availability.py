@@ -31,8 +31,7 @@ from crm.health.availability.recorder import Listener, Onset, PieceRecorder, bef
 
 T = TypeVar("T")
 
-TICK_S: Final = 2.0
-JOINING_S: Final = 0.1
+JOINING_MS: Final = 100
 """Time between two looks while the members synchronise. No event tells the end of that."""
 SAVE_MS: Final = 300_000
 """Time between two writes without a change. After a power cut of all nodes, up to so much earlier time is unknown."""
@@ -164,7 +163,7 @@ class Recorder:
             if self._node.group.leaving.is_set():
                 break
             joining = self._node.controller.view is not None and not self._node.controller.synced
-            timer = asyncio.get_running_loop().call_later(JOINING_S if joining else TICK_S, self._stirred.set)
+            timer = clock.at_tick(self._stirred.set, JOINING_MS if joining else clock.PULSE_MS)
             await self._stirred.wait()
             timer.cancel()
         if self._lookout.is_last():
@@ -204,13 +203,13 @@ class Recorder:
             self._refused = False
 
     async def _keep(self) -> None:
-        saved_ms = ruled_ms = clock.now_ms()
+        saved_ms, rules_ms = clock.now_ms(), clock.next_tick_ms(RULES_MS)
         is_unsaved = False
         while True:
-            await asyncio.sleep(TICK_S)
+            await clock.until_tick()
             least_ms = SAVE_MS_PER_SERVICE * len(self._lookout.recorded)
-            if clock.now_ms() - ruled_ms >= max(least_ms, RULES_MS):
-                ruled_ms = clock.now_ms()
+            if clock.now_ms() >= rules_ms:
+                rules_ms = clock.next_tick_ms(max(least_ms, RULES_MS))
                 self._lookout.on_time()
             if self._lookout.news:
                 self._lookout.news, is_unsaved = False, True
@@ -226,7 +225,7 @@ class Recorder:
             self._served.merge(await self.on_disk(self._files.summary))
             self._is_summed_up = True
         while True:
-            await asyncio.sleep(TICK_S)
+            await clock.until_tick()
             controller = self._node.controller
             if not controller.synced or (age_ms := self._fetch_times.take(clock.now_ms())) is None:
                 continue

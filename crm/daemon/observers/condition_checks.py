@@ -1,8 +1,9 @@
 """Runs the checks of `crm.health.checks` on this member, and shares their results. The node never waits for them.
 
-Theory of operation. One task wakes every few seconds, and begins what is due. Inspections run as a process. Questions
-about disks and to services run in threads that nobody joins, because a dead server can block them for ever. No check
-begins again while its last attempt hangs.
+Theory of operation. One task wakes at each tick, and begins what is due before the next one. Inspections run as
+a process, unless their inputs are known and unchanged (`agents.checks.inputs`). Questions about disks and to services
+run in threads that nobody joins, because a dead server can block them for ever. No check begins again while its last
+attempt hangs.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import Any, Final
 
 from lxml import etree
 
-from agents.checks import disk_space, duplicate_address, notes, routes
+from agents.checks import disk_space, duplicate_address, inputs, notes, routes
 from agents.checks.check import Check, Result, Topic, stamps
 from agents.common.ipc.errors import BAD_REQUEST, NOT_FOUND, TIMEOUT, ApiError
 from agents.common.known_agents import VOLUME
@@ -32,7 +33,7 @@ from crm.api.server import Call
 from crm.cib import xml
 from crm.cib.records import updates
 from crm.core.controller import spare_checks
-from crm.daemon.base.clock import now_ms
+from crm.daemon.base.clock import PULSE_MS, next_tick_ms, now_ms, until_tick
 from crm.daemon.base.own_thread import in_own_thread
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.node.assembly import Node
@@ -40,10 +41,9 @@ from crm.daemon.observers.availability import Recorder
 from crm.daemon.observers.client_checks import ClientChecks
 from crm.daemon.observers.write_watch import WriteWatch, is_observed
 from crm.health.checks import required_checks
-from crm.health.checks.check_schedule import INSPECTED, METERED, RARE, URGENT, CheckSchedule, Entry
+from crm.health.checks.check_schedule import INSPECTED, METERED, QUICK, RARE, URGENT, CheckSchedule, Entry
 from crm.health.checks.member_results import rows_of
 
-PULSE_MS: Final = 2500
 PROCESS_MS: Final = 240_000
 MAX_IN_A_PROCESS: Final = 50
 PEER_LIMIT_S: Final = 5.0
@@ -51,6 +51,8 @@ POST_MS_PER_CHECK: Final = 8
 """Large clusters share their results less often, but at least once in each quick period."""
 PATIENCE_S: Final = 0.1
 """Time after which the next quick check begins beside one that has not ended."""
+DESCRIBE_S: Final = 2.0
+"""Time for reading the inputs of inspections. After it they run, because their process has time limits."""
 REFRESH_S: Final = 15.0
 """Time for a check that a client waits for. It is below the limits of the console and of the network API."""
 _INSPECTIONS: Final = "agents.checks"
@@ -83,8 +85,9 @@ class ConditionChecks:
         )
         self._lanes: dict[str, asyncio.Task[None]] = {}
         self._basis: tuple[object, ...] = ()
-        self._stamped_ms = self._shared_ms = 0
+        self._stamps_due_ms = self._shared_ms = 0
         self._has_news = False
+        self._describing: asyncio.Task[list[object]] | None = None
         self._listing, self._has_ended = asyncio.Lock(), asyncio.Event()
         node.peers.handler(_POST, self._on_post)
         node.peers.handler(_REPEAT, self._on_repeat)
@@ -161,19 +164,35 @@ class ConditionChecks:
 
     async def _run(self) -> None:
         await self._clients.load()
-        rounds, controller = self._rounds, self._node.controller
-        lanes: dict[str, Callable[[], Coroutine[None, None, None]]] = {
-            "stamps": self._compare_stamps,
-            "quick": self._quick,
-        }
-        lanes |= {module: partial(self._inspect, module) for module in _PROGRAMS}
+        controller = self._node.controller
         while True:
-            await asyncio.sleep(min(PULSE_MS, rounds.quick_ms if rounds.round_ms else PULSE_MS) / 1000)
+            await until_tick(self._pulse_ms)
             if controller.synced and not controller.shutting_down:
                 await self._list()
-                for name, work in lanes.items():
-                    if name not in self._lanes or self._lanes[name].done():
-                        self._lanes[name] = self._tasks.start(work())
+                self._pulse()
+
+    @property
+    def _pulse_ms(self) -> int:
+        return min(PULSE_MS, self._rounds.quick_ms) if self._rounds.round_ms else PULSE_MS
+
+    def _ahead_ms(self) -> int:
+        """Return the time within which nothing can wait for the next pulse."""
+        return next_tick_ms(self._pulse_ms) - now_ms() - 1
+
+    def _pulse(self) -> None:
+        by_ms = now_ms() + self._ahead_ms()
+        due = self._rounds.kinds_due(by_ms)
+        if by_ms >= self._stamps_due_ms or any(each.result.obstacles for each in self._rounds.entries.values()):
+            self._begin("stamps", self._compare_stamps)
+        if self._has_news or due.intersection(QUICK):
+            self._begin("quick", self._quick)
+        for module, kinds in _PROGRAMS.items():
+            if due.intersection(kinds):
+                self._begin(module, partial(self._inspect, module))
+
+    def _begin(self, lane: str, work: Callable[[], Coroutine[None, None, None]]) -> None:
+        if lane not in self._lanes or self._lanes[lane].done():
+            self._lanes[lane] = self._tasks.start(work())
 
     async def _list(self) -> None:
         async with self._listing:
@@ -217,8 +236,8 @@ class ConditionChecks:
     async def _compare_stamps(self) -> None:
         """Bring forward the checks whose files have changed. A person who repairs something waits for that."""
         entries = [each for each in self._rounds.entries.values() if each.result.stamps and not each.is_running]
-        if now_ms() - self._stamped_ms >= self._rounds.quick_ms:
-            self._stamped_ms = now_ms()
+        if now_ms() + self._ahead_ms() >= self._stamps_due_ms:
+            self._stamps_due_ms = now_ms() + self._rounds.quick_ms
         else:
             entries = [each for each in entries if each.result.obstacles]
         if known := {each: each.result for each in entries if not each.has_failed}:
@@ -228,24 +247,47 @@ class ConditionChecks:
                     entry.due_ms = now_ms()
 
     async def _inspect(self, module: str) -> None:
-        await self._perform(module, self._rounds.take(_PROGRAMS[module], now_ms()))
+        await self._perform(module, self._rounds.take(_PROGRAMS[module], now_ms(), self._ahead_ms()))
 
     async def _perform(self, module: str, due: Sequence[Entry]) -> None:
         for first in range(0, len(due), MAX_IN_A_PROCESS):
             entries = due[first : first + MAX_IN_A_PROCESS]
             observer = await self._writes.look() if any(is_observed(each.check) for each in entries) else {}
-            results = await self._results(module, [self._order(each.check, observer) for each in entries])
+            orders = {each: self._order(each.check, observer) for each in entries}
+            described = await self._describe(orders) if module == _INSPECTIONS else {}
             for each in entries:
+                if each.is_unchanged(described.get(each), now_ms()):
+                    del orders[each]
+                    self._end(each, each.result)
+                else:
+                    each.inputs, each.inputs_ms = described.get(each), now_ms()
+            results = await self._results(module, list(map(asdict, orders.values()))) if orders else {}
+            for each in orders:
                 self._end(each, results.get(each.check.key))
             self._share()
 
-    def _order(self, check: Check, observer: Mapping[str, Any]) -> dict[str, Any]:
+    async def _describe(self, orders: Mapping[Entry, Check]) -> dict[Entry, object]:
+        """Return the inputs of some inspections, as far as they are known. A disk that hangs holds up one thread."""
+        if self._describing is not None and not self._describing.done():
+            return {}
+        wanted = [(order, each.result) for each, order in orders.items()]
+
+        async def describe() -> list[object]:
+            with suppress(RuntimeError):  # No thread can start now.
+                return await in_loose_thread(lambda: [inputs.describe(*each) for each in wanted])
+            return []
+
+        task = self._describing = self._tasks.start(describe())
+        await asyncio.wait([task], timeout=DESCRIBE_S)
+        return dict(zip(orders, task.result(), strict=False)) if task.done() and not task.exception() else {}
+
+    def _order(self, check: Check, observer: Mapping[str, Any]) -> Check:
         places, peers = self._availability.places(check.subject), {*self._members().values()} - {self._me}
         elsewhere = self._node.conditions.results(check.key, places & peers)
         listens = [place for each in elsewhere for place in each.listens]
         now = {"active": self._me in places, "peers": sorted(peers), "listens": listens}
         own = {"notes": str(self._node.settings.state_dir / notes.FOLDER), "round_s": self._rounds.round_ms // 1000}
-        return {**asdict(check), "given": {**check.given, **now, **own, **observer}}
+        return replace(check, given={**check.given, **now, **own, **observer})
 
     async def _results(self, module: str, orders: Sequence[object]) -> dict[tuple[str, ...], Result]:
         command, environment = (sys.executable, "-P", "-m", module), base_environment(self._node.executing.runner.paths)
@@ -270,7 +312,7 @@ class ConditionChecks:
 
     async def _quick(self) -> None:
         for kind, work in ((Topic.ROOM, self._room), (Topic.CLIENT, self._client), (Topic.HOLDER, self._holder)):
-            for entry in self._rounds.take((kind,), now_ms()):
+            for entry in self._rounds.take((kind,), now_ms(), self._ahead_ms()):
                 await asyncio.wait([self._tasks.start(work(entry))], timeout=PATIENCE_S)
         self._share()
 

@@ -1,14 +1,17 @@
 """Probes what this member's services need, asks the others for their proofs, and publishes the faults.
 
-Theory of operation. One task wakes each second. It begins what is due, and waits for none of it. So a probe or a member
-that hangs delays nothing else. A member without a fault sends nothing. `crm.health.node_health.tracker` has the rules.
+Theory of operation. A pulse begins what is due, and waits for none of it. So a probe or a member that hangs delays
+nothing else. A member without a fault sends nothing. `crm.health.node_health.tracker` has the rules.
+
+While all is calm, the pulses come at the daemon's ticks, and take along what would be due before the next one. A doubt,
+a question of another member or a new configuration brings a pulse in each second.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
@@ -20,19 +23,20 @@ from crm.cib import xml
 from crm.cib.records import node_faults
 from crm.cib.records.node_faults import ATTRIBUTE, Fault, Kind
 from crm.core.controller.messages import Changes
-from crm.daemon.base.clock import now_ms
+from crm.daemon.base.clock import next_tick_ms, now_ms
 from crm.daemon.base.tasks import Broken, Tasks
 from crm.health.node_health import requirements
 from crm.health.node_health.requirements import Requirement, Requirements
 from crm.health.node_health.routes import RouteMemory
-from crm.health.node_health.tracker import Outcome, Proof, Result, Target, Tracker, Users
+from crm.health.node_health.tracker import EAGER_MS, Outcome, Proof, Result, Target, Tracker, Users
 
 if TYPE_CHECKING:
     from crm.daemon.node.assembly import Node
     from crm.daemon.observers.node_tests import NodeTests
 
-PULSE_S: Final = 1.0
-LOCATE_MS: Final = {**dict.fromkeys(Kind, 30_000), Kind.ROUTE: 4000}
+STIRRED_MS: Final = 5000
+"""Time for which the pulses stay quick after their last reason."""
+LOCATE_MS: Final = {**dict.fromkeys(Kind, 30_000), Kind.ROUTE: 2000}
 """Time after which the targets are looked up again. While a probe fails, that happens in each pulse."""
 ANSWER_S: Final = 5.0
 _PROOFS: Final = "fitness.proofs"
@@ -50,7 +54,10 @@ class NodeHealth:
         self._tracker = Tracker()
         self._routes = RouteMemory()
         self._faults: list[Fault] = []
-        self._tasks = Tasks(on_error or _log_error)
+        self._on_error = on_error or _log_error
+        self._tasks = Tasks(self._on_error)
+        self._timer: asyncio.TimerHandle | None = None
+        self._pulsed_ms = self._calm_from_ms = 0
         self._lanes: dict[object, asyncio.Task[None]] = {}
         self._required = Requirements()
         self._version: tuple[object, ...] = ()
@@ -58,33 +65,72 @@ class NodeHealth:
         self._locate_ms = dict.fromkeys(Kind, 0)
         self._progress: dict[Target, str] = {}
         node.peers.handler(_PROOFS, self._on_question)
+        node.journal.listeners.append(self._on_record)
 
     def start(self) -> None:
-        self._tasks.start(self._run())
+        self._pulsed_ms = now_ms()
+        self._calm_from_ms = self._pulsed_ms + STIRRED_MS
+        self._plan()
 
     async def close(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None
         await self._tasks.cancel()
 
-    async def _run(self) -> None:
-        while True:
-            await asyncio.sleep(PULSE_S)
-            self._pulse()
+    def _on_record(self, record: Mapping[str, Any]) -> None:
+        if record["event"] in ("cib_changed", "cib_taken") and self._has_new_configuration():
+            self._stir()
 
-    def _pulse(self) -> None:
-        tracker, document, now = self._tracker, self._node.cib.document, now_ms()
-        if self._version != (document.get("admin_epoch"), document.get("epoch")):
+    def _has_new_configuration(self) -> bool:
+        document = self._node.cib.document
+        return self._version != (document.get("admin_epoch"), document.get("epoch"))
+
+    def _stir(self) -> None:
+        """Let the next pulses follow each other quickly."""
+        was_calm, self._calm_from_ms = self._pulsed_ms >= self._calm_from_ms, now_ms() + STIRRED_MS
+        if was_calm and self._timer is not None:
+            self._timer.cancel()
+            self._plan()
+
+    def _plan(self) -> None:
+        due_ms = next_tick_ms() if self._pulsed_ms >= self._calm_from_ms else self._pulsed_ms + EAGER_MS
+        self._timer = asyncio.get_running_loop().call_at(due_ms / 1000, self._on_timer)
+
+    def _on_timer(self) -> None:
+        self._pulsed_ms, self._timer = now_ms(), None
+        try:
+            self._pulse(self._pulsed_ms)
+        except Exception as error:
+            self._on_error(error)
+        else:
+            self._plan()
+
+    def _pulse(self, now: int) -> None:
+        tracker = self._tracker
+        if is_new := self._has_new_configuration():
             self._begin("requirements", self._read)
         self._watch_progress()
-        for target in tracker.take(now):
-            self._tasks.start(self._probe(target))
+        if is_new or self._faults or tracker.running() or tracker.suspects(now):
+            self._stir()
+        ahead_ms = next_tick_ms() - now - 1 if now >= self._calm_from_ms else EAGER_MS // 2
+        for target in tracker.take(now, ahead_ms):
+            if target.kind is Kind.ROUTE:
+                self._on_outcome(target, self._routes.judge(target.item))
+            else:
+                self._tasks.start(self._probe(target))
         suspects = tracker.suspects(now)
-        for kind in Kind:
-            if now >= self._locate_ms[kind] or any(target.kind is kind for target, _ in suspects):
+        for kind, due_ms in self._locate_ms.items():
+            if now + ahead_ms >= due_ms or any(target.kind is kind for target, _ in suspects):
                 self._begin(kind, partial(self._locate, kind))
+        if now < self._calm_from_ms or self._node.controller.own_attributes().get(ATTRIBUTE) is not None:
+            self._ask_all(suspects)
+            self._announce()
+
+    def _ask_all(self, suspects: list[tuple[Target, Users]]) -> None:
         view = self._node.controller.view
         for member in view.group - {self._node.settings.node_id} if suspects and view else ():
             self._begin(member, partial(self._ask, member, suspects))
-        self._announce()
 
     def _begin(self, lane: object, work: Callable[[], Coroutine[None, None, None]]) -> None:
         """Begin some work, unless the last one of its lane still runs."""
@@ -102,6 +148,7 @@ class NodeHealth:
                 lambda: requirements.of(xml.parse(text), settings.node_name, str(settings.state_dir))
             )
             self._version, self._locate_ms = version, dict.fromkeys(Kind, 0)
+            self._stir()
 
     async def _locate(self, kind: Kind) -> None:
         """Find the targets of one kind."""
@@ -115,6 +162,7 @@ class NodeHealth:
             targets = _targets(each for known in self._places.values() for each in known.items())
             self._tracker.use(targets, now_ms())
             self._probes.keep(targets)
+            self._stir()
             if kind is Kind.NETWORK:  # A route must be seen before its loss can be.
                 self._locate_ms[Kind.ROUTE] = 0
 
@@ -148,10 +196,16 @@ class NodeHealth:
     async def _probe(self, target: Target) -> None:
         outcome = Outcome(Result.UNKNOWN)
         try:
-            outcome = self._routes.judge(target.item) if target.kind is Kind.ROUTE else await self._probes.probe(target)
+            outcome = await self._probes.probe(target)
         finally:
-            self._tracker.on_outcome(target, outcome, now_ms())
-        self._announce()
+            self._on_outcome(target, outcome)
+
+    def _on_outcome(self, target: Target, outcome: Outcome) -> None:
+        self._tracker.on_outcome(target, outcome, now_ms())
+        if outcome.missed:
+            self._stir()
+        if now_ms() < self._calm_from_ms:
+            self._announce()
 
     def _watch_progress(self) -> None:
         before, self._progress = self._progress, {each: self._probes.progress(each) for each in self._tracker.running()}
@@ -173,6 +227,7 @@ class NodeHealth:
     async def _on_question(self, params: dict[str, Any]) -> list[dict[str, Any] | None]:
         kinds, now = {each.value: each for each in Kind}, now_ms()
         questions = params["questions"]
+        self._stir()
         proofs = (
             self._tracker.proof(kinds[kind], Users(tuple(users), (), tuple(places)), now) if kind in kinds else None
             for (kind, users), places in zip(questions, params.get("places", [()] * len(questions)), strict=True)
@@ -185,6 +240,7 @@ class NodeHealth:
         value = node_faults.text_of(self._faults)
         if controller.synced and controller.own_attributes().get(ATTRIBUTE) != value:
             self._begin(ATTRIBUTE, partial(self._publish, value))
+            self._stir()
 
     async def _publish(self, value: str | None) -> None:
         settings = self._node.settings

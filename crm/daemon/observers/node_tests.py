@@ -6,7 +6,6 @@ no other probe, and a machine that cannot start a thread can still say so.
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import json
 import os
@@ -14,7 +13,6 @@ import queue
 import subprocess
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
-from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from ipaddress import ip_address
@@ -25,6 +23,7 @@ from agents.checks.disk_space import LOST, is_read_only_on_purpose
 from agents.common.foreign_text import unescape_path
 from agents.common.linux import mount_table, writability
 from agents.common.linux.mount_table import Mount
+from agents.common.process.daemon_thread import errand
 from agents.storage.drbd import local_disk
 from crm.cib.records.node_faults import Kind
 from crm.daemon.base.own_thread import in_own_thread
@@ -55,24 +54,20 @@ class _Lane:
     """A thread that does one piece of work after the other. Nobody joins it, because it may hang for ever."""
 
     def __init__(self) -> None:
-        self._work: queue.SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None] = queue.SimpleQueue()
+        self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         threading.Thread(target=self._run, name="probe", daemon=True).start()
 
     async def call(self, work: Callable[[], _Value]) -> _Value:
-        future: Future[_Value] = Future()
-        future.set_running_or_notify_cancel()
-        self._work.put((work, future))
-        return await asyncio.wrap_future(future)
+        run, result = errand(work)
+        self._work.put(run)
+        return await result
 
     def close(self) -> None:
         self._work.put(None)
 
     def _run(self) -> None:
-        for work, future in iter(self._work.get, None):
-            try:
-                future.set_result(work())
-            except Exception as error:  # The caller gets it.
-                future.set_exception(error)
+        for run in iter(self._work.get, None):
+            run()
 
 
 class NodeTests:
@@ -82,6 +77,7 @@ class NodeTests:
         self._resolved = run_dir / "resolved.json"
         self._lanes: dict[object, _Lane] = {}
         self._interfaces: dict[str, InterfaceProbe] = {}
+        self._routes = routing.RouteReader()
         self._members: frozenset[str] = frozenset()
         self._addresses: frozenset[str] = frozenset()
         self._mounts: dict[str, Mount] = {}
@@ -109,8 +105,12 @@ class NodeTests:
 
     async def read_routes(self, interfaces: Collection[str]) -> dict[str, Routing]:
         """Return the present routes of some interfaces."""
-        work = partial(routing.read, interfaces, self._members | self._addresses)
-        return await self._lane(Kind.ROUTE).call(work) if interfaces else {}
+        question = frozenset(interfaces), self._members | self._addresses
+        if not interfaces:
+            return {}
+        if (known := self._routes.recall(question)) is not None:
+            return known
+        return await self._lane(Kind.ROUTE).call(partial(self._routes.read, question))
 
     async def probe(self, target: Target) -> Outcome:
         """Return the outcome of one attempt. That may take for ever."""
@@ -145,7 +145,7 @@ class NodeTests:
         return {each: found for each in requirements if (found := interface_for(tables, each.place, each.nic))}
 
     def _ask(self, interface: str) -> Outcome:
-        probe = self._interfaces.setdefault(interface, InterfaceProbe(interface))
+        probe = self._interfaces[interface] = self._interfaces.get(interface) or InterfaceProbe(interface)
         return judge_check(probe.ask(self._members, self._addresses), interface)
 
     # --- disks -------------------------------------------------------------------------------------------------------

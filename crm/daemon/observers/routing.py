@@ -1,10 +1,16 @@
-"""Reads the kernel's routes for `crm.health.node_health.routes`."""
+"""Reads the kernel's routes for `crm.health.node_health.routes`.
+
+Theory of operation. The kernel announces each change of a link, an address or a route (rtnetlink(7)). A reading stays
+valid until there is such news, and for `VALID_S` at most. The news wake nobody, so a router's changes cost nothing.
+"""
 
 from __future__ import annotations
 
+import select
 import socket
 import struct
-from collections.abc import Collection
+import time
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import lru_cache
 from typing import Final
@@ -21,6 +27,50 @@ _LINK: Final = struct.Struct("=IHHII4xi8x")
 _NEW_LINK, _GET_LINK, _REQUEST = 16, 18, 1
 _CARRIER_CHANGES: Final = 35
 _READ_BYTES: Final = 65536
+_NEWS: Final = 0x1 | 0x10 | 0x40 | 0x100 | 0x400 | 0x80000000
+"""The groups for links, for the addresses and routes of both versions, and for next hops."""
+VALID_S: Final = 60
+
+Question = tuple[frozenset[str], frozenset[str]]
+"""The arguments of `read`."""
+
+
+class RouteReader:
+    """Keeps the last reading. `recall` never waits, and must not be called while a thread is in `read`."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._news: socket.socket | None = None
+        self._last: tuple[Question, float, dict[str, Routing]] | None = None
+
+    def recall(self, question: Question) -> dict[str, Routing] | None:
+        """Return the last answer; None if it may be outdated."""
+        if self._last is None or self._news is None or _has_news(self._news):
+            return None
+        asked, until_s, answer = self._last
+        return answer if asked == question and self._clock() < until_s else None
+
+    def read(self, question: Question) -> dict[str, Routing]:
+        self.close()
+        with suppress(OSError):  # Then the tables are read each time.
+            news = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE)
+            news.bind((0, _NEWS))
+            self._news = news
+        answer = read(*question)
+        self._last = question, self._clock() + VALID_S, answer
+        return answer
+
+    def close(self) -> None:
+        if self._news is not None:
+            self._news.close()
+        self._news = self._last = None
+
+
+def _has_news(kernel: socket.socket) -> bool:
+    """Return whether a socket has a message or has lost one. It is left unread, so the answer stays the same."""
+    waiting = select.poll()
+    waiting.register(kernel, select.POLLIN)
+    return bool(waiting.poll(0))
 
 
 def read(interfaces: Collection[str], own_addresses: Collection[str]) -> dict[str, Routing]:

@@ -27,6 +27,8 @@ QUICK_IN_A_ROUND: Final = 15
 ROUNDS_OF_RARE: Final = 6
 LEAST_MS: Final = 1000
 LEAST_ROUND_MS: Final = 3000
+UNCHANGED_MS: Final = 3_600_000
+"""After this time an inspection runs although its inputs are the same, for whatever they do not show."""
 MISSED: Final = 3
 SPARE_MS: Final = 120_000
 """A result is too old after `MISSED` periods and this time."""
@@ -58,6 +60,14 @@ class Entry:
     pause_ms: int = 0
     suspected: frozenset[tuple[str, str, str]] = frozenset()
     """The obstacles of the last attempt, whether they are confirmed or not."""
+    inputs: object = None
+    inputs_ms: int = 0
+    """The inputs of its result (`agents.checks.inputs`), and the time of that inspection. None: they are unknown."""
+
+    def is_unchanged(self, inputs: object, now_ms: int) -> bool:
+        """Return whether an inspection would repeat the last result. One with obstacles is never taken for granted."""
+        is_sound = not self.suspected and self.occasion == self.begun_for
+        return is_sound and inputs is not None and inputs == self.inputs and now_ms < self.inputs_ms + UNCHANGED_MS
 
 
 class CheckSchedule:
@@ -118,12 +128,18 @@ class CheckSchedule:
         for entry in (each for each in self.entries.values() if each.check.given.get("unit") == unit):
             entry.due_ms = min(entry.due_ms, max(now_ms, entry.at_ms + self.quick_ms))
 
-    def take(self, kinds: Collection[str], now_ms: int) -> list[Entry]:
-        """Return the checks to begin, oldest first. Those that are due soon come along, and share the process."""
+    def kinds_due(self, by_ms: int) -> set[str]:
+        return {each.check.kind for each in self.entries.values() if each.due_ms <= by_ms and not each.is_running}
+
+    def take(self, kinds: Collection[str], now_ms: int, ahead_ms: int = 0) -> list[Entry]:
+        """Return the checks to begin, oldest first. `ahead_ms`: those that are due within this time cannot wait.
+
+        Those that are due soon come along, and share the process.
+        """
         waiting = [each for each in self.entries.values() if each.check.kind in kinds and not each.is_running]
-        if not any(each.due_ms <= now_ms for each in waiting):
+        if not any(each.due_ms <= now_ms + ahead_ms for each in waiting):
             return []
-        soon = [each for each in waiting if each.due_ms <= now_ms + self.period_ms(each.check.kind) // 2]
+        soon = [each for each in waiting if each.due_ms <= now_ms + max(ahead_ms, self.period_ms(each.check.kind) // 2)]
         return self.begin(waiting if kinds == METERED else soon, now_ms)
 
     def begin(self, found: Sequence[Entry], now_ms: int) -> list[Entry]:
@@ -140,6 +156,7 @@ class CheckSchedule:
             address.due_ms = now_ms  # The fault may be this member's own cable.
         entry.is_running, entry.has_failed = False, result is None
         if result is None or entry.is_spoiled:
+            entry.inputs = None
             return
         entry.occasion = entry.begun_for
         found = frozenset((each.code, each.thing, each.about) for each in result.obstacles)

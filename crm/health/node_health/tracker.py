@@ -202,9 +202,10 @@ class Tracker:
         for target, probe in self._probes.items():
             probe.users = targets[target]
 
-    def take(self, now_ms: int) -> list[Target]:
-        """Return the probes to begin. None begins again while its last attempt runs."""
-        due = {each: one for each, one in self._probes.items() if one.waits_since_ms is None and one.due_ms <= now_ms}
+    def take(self, now_ms: int, ahead_ms: int = 0) -> list[Target]:
+        """Return the probes that are due within `ahead_ms`. None begins again while its last attempt runs."""
+        by_ms = now_ms + ahead_ms
+        due = {each: one for each, one in self._probes.items() if one.waits_since_ms is None and one.due_ms <= by_ms}
         for target, probe in due.items():
             probe.begun_ms = probe.waits_since_ms = now_ms
             probe.due_ms = now_ms + PERIOD_MS[target.kind]

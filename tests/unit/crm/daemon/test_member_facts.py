@@ -36,7 +36,7 @@ class Member:
         MemberFacts(node)
         (self._handler,) = handlers.values()
 
-    async def _ask_messaging(self, name: str) -> dict[str, Any]:
+    async def _ask_messaging(self, name: str, **_: object) -> dict[str, Any]:
         self.looks += name == "risks"
         return {"risks": self.risks}
 

@@ -2,7 +2,7 @@
 
 from agents.checks.check import Check, Result, Topic
 from agents.checks.problem import HostProblem, Unmet
-from crm.health.checks.check_schedule import CheckSchedule
+from crm.health.checks.check_schedule import UNCHANGED_MS, CheckSchedule
 from crm.health.checks.client_answers import FAILURES, ClientAnswers, askers
 
 ROUND = 300_000
@@ -128,3 +128,43 @@ def test_one_blocked_port_of_two_is_a_finding():
 def test_the_next_two_members_ask():
     assert askers(["n1", "n2", "n3", "n4"], "n3") == ["n4", "n1"]
     assert askers(["n1"], "n1") == []
+
+
+def test_a_check_that_would_be_due_between_two_pulses_comes_at_the_earlier_one():
+    rounds = rounds_of(Check(Topic.ROOM))
+    run(rounds, Result(), 1, 2)
+    assert not rounds.kinds_due(19_999) and not rounds.take([Topic.ROOM], 18_000, 1999)
+    assert rounds.kinds_due(21_999) == {Topic.ROOM} and rounds.take([Topic.ROOM], 20_000, 1999)
+
+
+def inspected(result, meanwhile=lambda rounds: None):
+    """Return a schedule and its check, which has run with known inputs."""
+    rounds = rounds_of(SHOP)
+    [entry] = rounds.take([Topic.UNIT], 0)
+    entry.inputs = "the same"
+    meanwhile(rounds)
+    rounds.on_result(entry, result, 0)
+    return rounds, entry
+
+
+def test_an_inspection_runs_again_when_its_inputs_differ_or_are_unknown_and_after_an_hour():
+    _, entry = inspected(Result())
+    assert entry.is_unchanged("the same", UNCHANGED_MS - 1)
+    assert not entry.is_unchanged("the same", UNCHANGED_MS)
+    assert not entry.is_unchanged("others", ROUND)
+    entry.inputs = None
+    assert not entry.is_unchanged(None, ROUND)
+
+
+def test_only_a_sound_result_is_taken_for_granted():
+    spoiled = inspected(Result(), lambda rounds: rounds.on_operation("shop", 0))
+    for rounds, entry in (inspected(LACK), inspected(None), spoiled):
+        assert rounds.take([Topic.UNIT], ROUND)
+        assert not entry.is_unchanged("the same", ROUND)
+
+
+def test_an_inspection_that_somebody_waits_for_always_runs():
+    rounds, entry = inspected(Result())
+    rounds.repeat_for("an update", 1000)
+    assert rounds.take([Topic.UNIT], 1000)
+    assert not entry.is_unchanged("the same", 1000)
