@@ -296,3 +296,21 @@ def test_the_loss_of_the_dc_needs_a_new_list_only_with_remote_nodes(
     configuration.options |= {"dc-version": DC_VERSION, "cluster-infrastructure": "vigil"}
     configuration.resources += [primitive(f"q{number:02}") for number in range(40)]
     passes(story, configuration, remotes=remotes)
+
+
+def test_an_idle_member_asks_its_policy_worker_for_no_new_list(monkeypatch: pytest.MonkeyPatch) -> None:
+    asked: list[str] = []
+    list_checks = SimulatedPolicy.list_checks
+
+    async def counted(self: SimulatedPolicy, document: bytes, member: str, epoch_s: int) -> Graph | None:
+        asked.append(member)
+        return await list_checks(self, document, member, epoch_s)
+
+    def story(run: Course) -> None:
+        run.world.run_for(2 * ROUND_MS)
+        monkeypatch.setattr(SimulatedPolicy, "list_checks", counted)
+        calls = listen(run)
+        run.world.run_for(3 * ROUND_MS)
+        assert calls and not asked
+
+    passes(story, checked(cluster()))

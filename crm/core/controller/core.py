@@ -15,7 +15,7 @@ effect.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -204,6 +204,11 @@ class Controller:
                 "aborted": transition.aborted.reason if transition.aborted else None,
             },
         }
+
+    @property
+    def late(self) -> Collection[int]:
+        """The members that have been silent for a while."""
+        return self._silence.since.keys()
 
     def facts(self) -> Mapping[int, Facts]:
         """Return the facts that each member of this view has sent about itself, by node id."""

@@ -22,7 +22,7 @@ they could misunderstand what the others write.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from crm.cib.replication.lineage import Standing
 from crm.cib.xml import Version, feature_key
@@ -76,6 +76,12 @@ class Facts:
 def elect(candidates: Collection[Facts]) -> int:
     """Return the node id of the DC. Raise ValueError if there are no candidates."""
     return min(candidates, key=_dc_rank).node_id
+
+
+def successor(survivors: Collection[Facts]) -> int | None:
+    """Return the member that will probably be elected if only these members of a synchronised view remain."""
+    alike = [replace(each, quorate_before=True, was_dc=False, peers_before=0) for each in survivors]
+    return elect(alike) if alike else None
 
 
 def best_cib(candidates: Collection[Facts]) -> int | None:

@@ -64,6 +64,12 @@ class DaemonSettings:
     """Address and port where Prometheus reads the metrics; None to disable them."""
     corosync: bool = False
     """Whether an existing corosync does the messaging."""
+    warntime_ms: int | None = None
+
+    @property
+    def warning_ms(self) -> int:
+        """For how long messaging reports a member as late before it is lost. corosync reports none."""
+        return 0 if self.corosync or self.warntime_ms is None else self.deadtime_ms - self.warntime_ms
 
     @property
     def weights(self) -> dict[str, int]:
@@ -113,6 +119,7 @@ def from_document(document: dict[str, Any]) -> DaemonSettings:
         log_file=Path(paths["log_file"]) if paths.get("log_file") else None,
         log_level=str(paths.get("log_level") or "info"),
         deadtime_ms=int(document["timers"]["deadtime_ms"]),
+        warntime_ms=document["timers"].get("warntime_ms"),
         source=str(document.get("source", "")),
         tie_breaker=str(document["quorum"]["tie_breaker"]["type"]),
         needs_fencing=_needs_fencing(document["quorum"]["tie_breaker"]),

@@ -3,11 +3,13 @@ executors.
 
 Each member asks its own worker for the list of checks: once in each round, and again when the list may be outdated.
 That costs as much as a decision. So the loss of another member alone does not outdate the list.
+Neither does a new round if the CIB is the same, so an idle member starts no worker.
 """
 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
@@ -78,6 +80,7 @@ class SpareChecking:
         self._checks = Graph(())
         self._listed_for: _Basis | None = None
         self._listed_until_s: int | None = None
+        self._listed_digest = b""
         self._is_busy = False
         self._is_closed = False
 
@@ -86,6 +89,7 @@ class SpareChecking:
         wait_ms = spare_checks.interval_ms(self._cib.document) // spare_checks.BEGINNING
         if not wait_ms and self._controller.synced:
             self._use(Graph(()))
+            self._listed_digest = b""
         if not self._is_busy and (self._timer is None or not wait_ms or now_ms() + wait_ms < self._due_ms):
             self._wait(wait_ms)
 
@@ -147,10 +151,15 @@ class SpareChecking:
     async def _list(self) -> None:
         basis = self._basis
         document = await self._cib.reader.read(xml.to_bytes)
-        checks = await self._policy.list_checks(document, self._controller.me.name, epoch_s())
+        digest = hashlib.sha256(document).digest()
+        if digest == self._listed_digest and self._is_listed:
+            checks: Graph | None = self._checks
+        else:
+            checks = await self._policy.list_checks(document, self._controller.me.name, epoch_s())
         if checks is not None and basis == self._basis:
             self._use(checks)
             self._listed_for, self._listed_until_s = basis, checks.recheck_by
+            self._listed_digest = digest
 
     def _use(self, checks: Graph) -> None:
         self._checks = checks

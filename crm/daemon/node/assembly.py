@@ -73,6 +73,7 @@ from crm.daemon.fencing.requests import Fencing
 from crm.daemon.node.fencing_host import NodeHost
 from crm.daemon.node.member_facts import MemberFacts
 from crm.daemon.scheduler.client import PolicyClient
+from crm.daemon.scheduler.readiness import may_decide_soon
 from crm.daemon.scheduler.requests import SchedulerRequests
 from crm.health.checks.member_results import MemberResults
 from messaging.client import MessagingClient
@@ -173,6 +174,7 @@ class Node:
     async def run(self) -> int:
         """Run until the node has left. Return the exit status: 0 when it left on purpose."""
         began = now_ms()
+        self.policy.keep_while(self._may_decide_soon)
         await self.executing.begin()
         self._restored.set()
         self.executing.on_configuration(self.cib.inventory)
@@ -244,6 +246,14 @@ class Node:
                 self.controller.on_peer_back(node_id)
             case RisksChanged(read_only=True):
                 self._tasks.start(self.cib.try_disk())
+        if isinstance(event, PeerLate | PeerDeaf):
+            self.policy.prepare()
+
+    def _may_decide_soon(self) -> bool:
+        controller, settings = self.controller, self.settings
+        return may_decide_soon(
+            settings.node_id, controller.dc, controller.facts(), controller.late, settings.warning_ms
+        )
 
     def _on_view(self, view: View) -> None:
         before = self.controller.view
@@ -358,6 +368,7 @@ class Node:
         )
         if names != before:
             self.journal.record("nodes_relisted", {"nodes": sorted(names)})
+        self.policy.prepare()  # The timers may be shorter now.
         self.controlling.finish_event()
 
     def _tell_weight(self) -> None:
@@ -429,6 +440,7 @@ class Node:
 
     def _on_synchronised(self, *, quorate: bool) -> None:
         self.cib.synchronised(quorate=quorate)
+        self.policy.prepare()
         if self._leads_quorum:
             self._tasks.start(self.fencing.watchdogs.tell_policy())
             self._tasks.start(automatic_changes.name_software(self.cib))

@@ -2,7 +2,7 @@
 
 Theory of operation. `ask` sends the document and returns at once. The callback gets exactly one answer for each
 question: a graph, or the reason why there is none. If a worker ends or exceeds its time, the answer reports this, and
-the next question starts another worker.
+the next question starts another worker. A worker that is not needed ends some time after its last question.
 """
 
 from __future__ import annotations
@@ -16,12 +16,15 @@ import socket
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from agents.common.process import cpu_weight
 from crm.core.controller.transitions.graph import Graph
 from crm.daemon.scheduler import graph_pieces
 from crm.daemon.scheduler.worker import ANSWER, CHECKS, DECISION_LIMIT_S, HEALTH, METRICS, OK, QUESTION
+
+IDLE_S: Final = 90.0
+"""A worker that is not needed ends after this time. It outlasts the usual pause between two scrapes of metrics."""
 
 Answered = Callable[[int, Graph | None, str], None]
 """Callback with the number of the question, the graph or None, and the error."""
@@ -42,6 +45,9 @@ class PolicyClient:
         self._spawned: asyncio.subprocess.Process | None = None
         self._task: asyncio.Task[Any] | None = None
         self._last_description = 0
+        self._idle: asyncio.TimerHandle | None = None
+        self._is_needed: Callable[[], bool] = lambda: True
+        self._idle_s = IDLE_S
         self.decisions = 0
         self.decision_s = 0.0
         """Number of answered questions, and the total time of their answers."""
@@ -49,11 +55,43 @@ class PolicyClient:
 
     @property
     def pid(self) -> int:
+        """0 while there is no worker."""
         return self._pid
 
     @property
     def busy(self) -> bool:
         return self._task is not None and not self._task.done()
+
+    def keep_while(self, is_needed: Callable[[], bool], idle_s: float = IDLE_S) -> None:
+        """Let the worker end after `idle_s` without a question, unless it is needed then."""
+        self._is_needed, self._idle_s = is_needed, idle_s
+        self._on_use()
+
+    def prepare(self) -> None:
+        """Start a worker if one is needed, so that the next question does not wait for it."""
+        if self._channel is None and self._is_needed():
+            self._task = asyncio.create_task(self._start_ahead(self._task))
+
+    async def _start_ahead(self, before: asyncio.Task[Any] | None) -> None:
+        if before is not None and not before.done():
+            await before
+        with contextlib.suppress(OSError):  # The question tries again, and reports that.
+            await self._connect()
+
+    async def _connect(self) -> socket.socket:
+        self._on_use()
+        return self._channel or await self._start()
+
+    def _on_use(self) -> None:
+        if self._idle is not None:
+            self._idle.cancel()
+        self._idle = asyncio.get_running_loop().call_later(self._idle_s, self._on_idle)
+
+    def _on_idle(self) -> None:
+        if self.busy or self._is_needed():
+            self._on_use()
+        else:
+            self._task = asyncio.create_task(self._drop())
 
     def ask(self, number: int, document: bytes, epoch_s: int) -> None:
         """Send one question. The caller waits for its answer before the next one."""
@@ -61,8 +99,8 @@ class PolicyClient:
         self._task.add_done_callback(_tell_what_escaped)
 
     async def describe(self, document: bytes, epoch_s: int) -> str | None:
-        """Return the metrics of this CIB; None when the worker is busy or not running."""
-        text = None if self._channel is None else await self._ask_aside(METRICS, document, epoch_s)
+        """Return the metrics of this CIB; None when the worker is busy or has failed."""
+        text = await self._ask_aside(METRICS, document, epoch_s)
         return None if text is None else text.decode()
 
     async def survey(self, document: bytes, epoch_s: int) -> bytes | None:
@@ -87,7 +125,7 @@ class PolicyClient:
         self._last_description += 1
         try:
             async with asyncio.timeout(DECISION_LIMIT_S):
-                channel = self._channel or await self._start()
+                channel = await self._connect()
                 verdict, text = await _ask(channel, kind | self._last_description, document, epoch_s)
         except (OSError, EOFError, TimeoutError) as problem:
             _log.warning("the policy worker did not describe the cluster: %s", problem or "it ended")
@@ -104,6 +142,8 @@ class PolicyClient:
                 with contextlib.suppress(asyncio.CancelledError):
                     await self._task
         finally:
+            if self._idle is not None:
+                self._idle.cancel()
             await self._drop()
 
     async def _exchange(self, number: int, document: bytes, epoch_s: int, before: asyncio.Task[Any] | None) -> None:
@@ -114,7 +154,7 @@ class PolicyClient:
         error = ""
         try:
             async with asyncio.timeout(DECISION_LIMIT_S):
-                channel = self._channel or await self._start()
+                channel = await self._connect()
                 verdict, text = await _ask(channel, number, document, epoch_s)
             if verdict == OK:
                 graph = await graph_pieces.load(text, lambda: asyncio.sleep(0))

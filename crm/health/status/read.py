@@ -264,5 +264,5 @@ def _daemons(about: Mapping[str, Any]) -> list[Daemon]:
             f"view {view['id']}" if isinstance(view, Mapping) else "no view",
         ),
         Daemon("crm", True, str((about.get("controller") or {}).get("state", ""))),
-        Daemon("policy worker", worker is not None, f"pid {worker}" if worker else "not started yet"),
+        Daemon("policy worker", worker is not None, f"pid {worker}" if worker else "starts when it is needed"),
     ]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -117,6 +118,12 @@ class SimulatedPolicy(PolicyClient):
     @property
     def pid(self) -> int:
         return 1
+
+    def keep_while(self, is_needed: Callable[[], bool], idle_s: float = 0) -> None:
+        """Do nothing: there is no process."""
+
+    def prepare(self) -> None:
+        """Do nothing: there is no process."""
 
     def ask(self, number: int, document: bytes, epoch_s: int) -> None:
         self._asked = number

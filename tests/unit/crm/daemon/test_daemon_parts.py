@@ -206,6 +206,28 @@ def test_an_unreadable_document_gets_an_error_answer() -> None:
     with_worker(scenario)
 
 
+def test_a_worker_that_is_not_needed_ends_and_comes_back_for_a_need_or_a_question() -> None:
+    async def until_gone(client: PolicyClient) -> None:
+        async with asyncio.timeout(60):
+            while client.pid or client.busy:  # noqa: ASYNC110
+                await asyncio.sleep(0)
+
+    async def scenario(client: PolicyClient, answers: Answers) -> None:
+        client.keep_while(lambda: False, idle_s=0)
+        await until_gone(client)
+        client.prepare()
+        assert not client.busy
+        assert await client.describe(CIB, 1) is not None
+        await until_gone(client)
+        client.keep_while(lambda: True)
+        client.prepare()
+        assert client.busy
+        client.ask(1, CIB, 1)
+        assert (await answers.next())[1] is not None
+
+    with_worker(scenario)
+
+
 def test_a_killed_worker_fails_its_request_and_is_replaced() -> None:
     async def scenario(client: PolicyClient, answers: Answers) -> None:
         before = client.pid
