@@ -112,6 +112,8 @@ class Result:
     """Like `listens`, for the UDP sockets of a running unit. None: unknown, as on a node of 0.5.0."""
     containers: Mapping[str, str] = field(default_factory=dict)
     """The state of each container of a Compose project, in words."""
+    project_folder: str = ""
+    """The folder of a project that `crm protect --compose` has taken over."""
     runs_s: Sequence[int] = ()
     """The last and the next run of a timer, in seconds since 1970. 0: there is none."""
 

@@ -18,7 +18,7 @@ def locate_report(project: str) -> Path:
 
 
 def add_report(result: Result, unit: str) -> Result:
-    if not (project := facts.find_project(unit)) or not (facts.HOME / f"{project}.json").exists():
+    if not (project := facts.find_project(unit)) or not (settings := facts.HOME / f"{project}.json").exists():
         return result
     keeper, file = facts.name_keeper(project), locate_report(project)
     shown, containers = show(keeper), {}
@@ -35,7 +35,8 @@ def add_report(result: Result, unit: str) -> Result:
         found += (_of_unhealthy(name) for name, state in containers.items() if docker.is_unhealthy(state))
     watched = stamps(file, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
     obstacles = (*result.obstacles, *found)
-    return replace(result, obstacles=obstacles, containers=containers, stamps={**result.stamps, **watched})
+    result = replace(result, containers=containers, project_folder=json.loads(settings.read_bytes())["folder"])
+    return replace(result, obstacles=obstacles, stamps={**result.stamps, **watched})
 
 
 def _of_unhealthy(name: str) -> HostProblem:

@@ -165,6 +165,8 @@ class Results:
             source = ("--source", nodes[0]) if is_clear else ()
             has_drbd = all(each.has_drbd for each in results.values())
             command = self._following(self._instances[name][0].outermost.id, path, source, has_drbd=has_drbd)
+            if folder := results[writers[0]].project_folder:  # Only this command knows the volumes of a project.
+                command = command_line(("crm", "protect", "--compose", folder))
             cause = f"it has state in {path} on {' and '.join(nodes)}, which does not follow it to another node"
             yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, "to let it follow", command, path)
 

@@ -261,6 +261,14 @@ def test_the_remedy_for_a_written_place_fits_what_the_service_uses_or_can_use(mo
     assert f"crm protect shop {option}" in found.remedy
 
 
+@pytest.mark.parametrize("has_drbd", [True, False])
+def test_the_remedy_for_a_place_of_a_compose_project_is_its_own_command(has_drbd):
+    spare = Result(settings_since_s=NOW, has_drbd=has_drbd, project_folder="/srv/my shop")
+    about = overview(cib := cluster(), n1=replace(spare, written=["/srv/a"]), n2=spare)
+    (found,) = (each for each in read(cib, about, NOW).verdict.findings if each.code == "state-left-behind")
+    assert "crm protect --compose '/srv/my shop'\n" in found.remedy
+
+
 def test_the_rest_of_a_folder_is_no_state_if_a_neighbour_uses_it_and_the_unit_does_not(tmp_path, look, monkeypatch):
     for name in ("metrics/a", "texts/b", "keys/c", "open/d"):
         made(tmp_path / "shop" / name)
