@@ -17,7 +17,6 @@ import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass
-from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
@@ -40,7 +39,10 @@ _ID: Final = re.compile(r"sha256:[0-9a-f]{64}")
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What a node knows of a project without its volume. `resolved`: the daemon's file with keys and addresses."""
+    """What a node knows of a project without its volume. `resolved`: the daemon's file with keys and addresses.
+
+    `node` and `peers` are ids, as in the record, because a node can get another name. Only `resolved` has the names.
+    """
 
     name: str
     folder: str
@@ -61,20 +63,39 @@ class Settings:
     def save(self) -> None:
         durable.write(self.locate(self.name), json.dumps(asdict(self)))
 
+    def read_cluster(self) -> Any:
+        return json.loads(Path(self.resolved).read_bytes())
+
+    def read_names(self, *nodes: str) -> list[str]:
+        """Return the present names of those nodes that the cluster still has. Raise OSError."""
+        return [each["name"] for each in self.read_cluster()["nodes"] if str(each["id"]) in nodes]
+
+    def describe(self, node: str) -> str:
+        """Return the words for a node in a message."""
+        with suppress(OSError):
+            for name in self.read_names(node):
+                return name
+        return f"the node with the id {node}"
+
 
 class Exchange:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
+        self._certificates: dict[str, Certificates] = {}
         self.survey = Survey()
         """What the node with the data has last told about the project's needs."""
 
-    @cached_property
+    @property
     def certificates(self) -> Certificates:
-        return Certificates(Path(self._read_cluster()["cluster"]["key_file"]), self._settings.node)
+        """Return those for the node's present name. They are the same object until that name changes."""
+        cluster = self._settings.read_cluster()
+        if (name := cluster["node"]["name"]) not in self._certificates:
+            self._certificates[name] = Certificates(Path(cluster["cluster"]["key_file"]), name)
+        return self._certificates[name]
 
     def serve(self, link: Link) -> None:
         """Answer one question of a spare."""
-        link.identify(self._settings.peers)
+        link.identify(self._settings.read_names(*self._settings.peers))
         image = link.receive().get("image")
         wanted = found.wanted if (found := record.read(self._settings.name)) else None
         try:
@@ -126,9 +147,11 @@ class Exchange:
 
     @contextmanager
     def _call(self) -> Iterator[Link]:
-        hosts = hosts_in(self._read_cluster())
-        error = OSError(f"the cluster has no node {' or '.join(self._settings.peers)}")
-        for node, host in ((each, host) for each in self._settings.peers for host in hosts.get(each, {}).values()):
+        hosts, peers = hosts_in(self._settings.read_cluster()), self._settings.read_names(*self._settings.peers)
+        error = OSError(
+            f"the cluster has no address of {' or '.join(map(self._settings.describe, self._settings.peers))}"
+        )
+        for node, host in ((each, host) for each in peers for host in hosts.get(each, {}).values()):
             with ExitStack() as stack:
                 try:
                     link = stack.enter_context(Caller(self.certificates).call(node, host, self._settings.port))
@@ -138,9 +161,6 @@ class Exchange:
                 yield link
                 return
         raise error
-
-    def _read_cluster(self) -> Any:
-        return json.loads(Path(self._settings.resolved).read_bytes())
 
 
 def list_missing(wanted: Mapping[str, str]) -> list[str]:

@@ -29,7 +29,7 @@ from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
 from agents.services.compose import checks, docker, facts, images, outlook, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
-from agents.storage.mirror.transfer.connection import Server
+from agents.storage.mirror.transfer.connection import Certificates, Server
 
 ROUND_S: Final = 5
 RETRY_S: Final = 60
@@ -43,7 +43,7 @@ class Keeper:
         self._wanted: Mapping[str, str] = {}
         self._failed: dict[str, str] = {}
         self._reported: set[str] = set()
-        self._lookout = outlook.Lookout(settings.name, settings.node)
+        self._lookout = outlook.Lookout(settings.name, settings.node, settings.describe)
         self._retry_s = self._probe_s = 0.0
 
     def do_round(self, now_s: float) -> None:
@@ -86,13 +86,14 @@ class Keeper:
             return
         self._reported, self._probe_s = running, now_s + RETRY_S
         unit = f"//resources//primitive[@type='{facts.name_unit(name).removesuffix('.service')}']"
-        text = f"found containers of {name} on the spare {self._settings.node}"
+        node = self._settings.describe(self._settings.node)
+        text = f"found containers of {name} on the spare {node}"
         try:
             with closing(Client(str(Path(self._settings.resolved).parent))) as client:
                 resource = ElementTree.fromstring(client.call("cib.query", xpath=unit)["xml"]).get("id")
                 if resource and record.read(name) is None:
                     client.call("events.request", text=text)
-                    client.call("resource.refresh", resource=resource, node=self._settings.node, alone=True)
+                    client.call("resource.refresh", resource=resource, node=node, alone=True)
         except ApiError as error:
             self._probe_s = now_s
             raise StepError(f"it has {text}, and cannot tell the cluster: {error.message}") from None
@@ -130,6 +131,27 @@ def listen(port: int) -> socket.socket:
     return socket.create_server(("", port))
 
 
+class Listener:
+    """The port at which the other node asks."""
+
+    def __init__(self, port: int, exchange: Exchange) -> None:
+        self._port, self._exchange = port, exchange
+        self._server: Server | None = None
+        self._shown: Certificates | None = None
+
+    def open(self) -> None:
+        """Listen with the certificate for the node's present name. Raise FAILURES."""
+        if (certificates := self._exchange.certificates) is not self._shown:
+            certificates.context(server=True)  # That takes longer than a caller waits.
+            self.close()
+            self._server, self._shown = Server(listen(self._port), certificates, self._exchange.serve), certificates
+
+    def close(self) -> None:
+        if self._server is not None:
+            self._server.close()
+        self._server = self._shown = None
+
+
 def main(project: str) -> None:
     settings, root = Settings.load(project), ""
     facts.RUN.mkdir(0o700, exist_ok=True)
@@ -138,12 +160,10 @@ def main(project: str) -> None:
         root = docker.call("GET", "/info")["DockerRootDir"]
     boot_guard.guard(facts.name_keeper(project), [Named(DOCKER, project=project)], root)
     exchange = Exchange(settings)
-    keeper, server = Keeper(settings, exchange), None
+    keeper, listener = Keeper(settings, exchange), Listener(settings.port, exchange)
     while True:
         with suppress(*FAILURES):  # The daemon may not have written its settings yet. The spare reports a silent port.
-            if server is None:
-                exchange.certificates.context(server=True)  # That takes longer than a caller waits.
-                server = Server(listen(settings.port), exchange.certificates, exchange.serve)
+            listener.open()
         keeper.do_round(time.monotonic())
         time.sleep(ROUND_S)
 

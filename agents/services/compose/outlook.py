@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import asdict, replace
 from ipaddress import ip_address
@@ -34,10 +34,13 @@ FAILED_AGAIN_S: Final = 60
 
 
 class Lookout:
-    """Surveys a project on its active node. It starts Compose only if the containers or the files have changed."""
+    """Surveys a project on its active node. It starts Compose only if the containers or the files have changed.
 
-    def __init__(self, name: str, node: str) -> None:
-        self._name, self._node, self._due_s = name, node, 0.0
+    `node`: the id of this node. `describe` returns the name for an id.
+    """
+
+    def __init__(self, name: str, node: str, describe: Callable[[str], str] = str) -> None:
+        self._name, self._node, self._describe, self._due_s = name, node, describe, 0.0
         self._basis: object = None
         self._root, self._survey = "", Survey()
 
@@ -51,7 +54,7 @@ class Lookout:
                 self._note_services(self._survey)
         again = command_line(("crm", "protect", "--compose", called.folder))
         staying = (
-            f"{each} does not follow, so the project would not start. On {found.node}, type:  {again}"
+            f"{each} does not follow, so the project would not start. On {self._describe(found.node)}, type:  {again}"
             for each in list_staying(found, self._survey.folders, self._root)
         )
         new = (

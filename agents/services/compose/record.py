@@ -36,7 +36,7 @@ FILE: Final = "record.json"
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """`node`: where the project has last run."""
+    """`node`: where the project has last run. Nodes are given by their ids, which a rename does not change."""
 
     invocation: Invocation
     node: str

@@ -187,12 +187,14 @@ def _is_free(port: int) -> bool:
 
 def install(order: Order, resolved: str) -> None:
     """Write the units, and start the keeper. The node `home` gets the record. The containers stay as they are."""
-    name, node = order.name, json.loads(Path(resolved).read_bytes())["node"]["name"]
+    cluster = json.loads(Path(resolved).read_bytes())
+    name, node, own_id = order.name, cluster["node"]["name"], str(cluster["node"]["id"])
+    peers = [str(each["id"]) for each in cluster["nodes"] if each["name"] in order.nodes and each["name"] != node]
     if (file := UNITS / facts.name_unit(name)).exists() and not Settings.locate(name).exists():
         raise StepError(f"{file} exists; expected no unit with that name")
-    Settings(name, order.folder, node, [each for each in order.nodes if each != node], order.port, resolved).save()
+    Settings(name, order.folder, own_id, peers, order.port, resolved).save()
     if node == order.home:
-        _write_record(name, node)
+        _write_record(name, own_id)
     if order.is_mirrored:
         durable.write(mirrored.locate_mark(name), "")
     else:
@@ -261,7 +263,8 @@ def remove(order: Order) -> None:
         raise StepError(f"{name} is still on its volume")
     _remove_unit(facts.name_keeper(name))
     boot_guard.release(facts.name_keeper(name))
-    if order.home not in ("", Settings.load(name).node):
+    settings = Settings.load(name)
+    if order.home not in ("", *settings.read_names(settings.node)):
         docker.remove_ended(name)
     elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
         _restore_policies(found)

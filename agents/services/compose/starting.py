@@ -47,7 +47,8 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S
     """Return when the project's health checks pass. Raise StepError."""
     name, end_s = settings.name, time.monotonic() + limit_s
     if mirrored.is_used(name) and not mirrored.is_source_of(facts.HOME / name):
-        raise StepError(f"{settings.node} is not the source of the mirror, so its data of {name} may be old")
+        node = settings.describe(settings.node)
+        raise StepError(f"{node} is not the source of the mirror, so its data of {name} may be old")
     if (found := record.note_containers(name, settings.node)) is None:
         raise StepError(f"{facts.HOME / name} has no record of the images, so the data of {name} are not here")
     config = found.invocation.resolve()
@@ -55,9 +56,10 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S
         raise StepError(f"the files of {name} have none of the services that have run")
     root, volumes = docker.call("GET", "/info")["DockerRootDir"], project.list_own_volumes(config, services)
     found = replace(found, images={each: found.images[each] for each in services})
-    _need_images(found, exchange)
+    last = settings.describe(found.node)
+    _need_images(found, last, exchange)
     if found.node != settings.node:
-        _need_folders(found, config, root)
+        _need_folders(found, last, config, root)
         docker.remove_ended(name)  # Their layers and anonymous volumes are from this node's last turn.
     _register_volumes(name, root, volumes)
     record.change(name, lambda old: replace(old, node=settings.node, images={**found.images, **_updated(old, found)}))
@@ -77,23 +79,24 @@ def _updated(now: Record, used: Record) -> dict[str, Sequence[str]]:
     return {name: image for name, image in now.images.items() if name in used.images}
 
 
-def _advise(found: Record) -> str:
+def _advise(found: Record, last: str) -> str:
     by_hand = f"{command_line(('cd', found.invocation.folder))} && docker compose up -d"
-    return f"Bring {found.node} back. Or, to go on with what this node has or can pull:  {by_hand}"
+    return f"Bring {last} back. Or, to go on with what this node has or can pull:  {by_hand}"
 
 
-def _need_images(found: Record, exchange: Exchange) -> None:
+def _need_images(found: Record, last: str, exchange: Exchange) -> None:
     failed = exchange.fetch(found.wanted) if images.list_missing(found.wanted) else {}
     for image, why in failed.items():
         named = images.describe(image, found.wanted[image])
-        raise StepError(f"the data have last run with the image {named}, which is missing ({why}). {_advise(found)}")
+        advice = _advise(found, last)
+        raise StepError(f"the data have last run with the image {named}, which is missing ({why}). {advice}")
 
 
-def _need_folders(found: Record, config: Json, root: str) -> None:
-    """Raise StepError unless all that the services write has come with the record."""
+def _need_folders(found: Record, last: str, config: Json, root: str) -> None:
+    """Raise StepError unless all that the services write has come with the record from the node `last`."""
     site = project.Site(os.path.realpath(found.invocation.folder), root, "", places.look_at)
     for each in outlook.list_staying(found, project.survey(config, list(found.images), (), (), site).folders, root):
-        raise StepError(f"{each} has its data only on {found.node}. {_advise(found)}")
+        raise StepError(f"{each} has its data only on {last}. {_advise(found, last)}")
 
 
 def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:

@@ -4,9 +4,10 @@ import json
 import shutil
 import struct
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from ipaddress import ip_interface
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -20,11 +21,18 @@ from agents.runner.repair.containers import REPLACE_S, Watch
 from agents.services.compose import checks, docker, facts, images, logs, mirrored, outlook, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.images import Exchange, Settings
-from agents.services.compose.keeper import RETRY_S, Keeper
+from agents.services.compose.keeper import RETRY_S, Keeper, Listener, listen
 from agents.services.compose.record import Record
 from agents.storage.mirror import promoted
 
-HERE = Settings("shop", "/srv/shop", "n2", ["n1"], 5479, "")
+HERE = Settings("shop", "/srv/shop", "2", ["1"], 5479, "resolved.json")
+
+
+def write_cluster(file, names=("n1", "n2"), own=2):
+    """Write what the daemon of the node with this id provides."""
+    nodes = [{"id": each, "name": name, "endpoints": [{"host": "127.0.0.1"}]} for each, name in enumerate(names, 1)]
+    cluster = {"key_file": str(Path("keys").absolute())}
+    Path(file).write_text(json.dumps({"cluster": cluster, "node": nodes[own - 1], "nodes": nodes}))
 
 
 class Peer:
@@ -54,18 +62,20 @@ def engine(tmp_path, monkeypatch):
     monkeypatch.setattr(facts, "RUN", tmp_path / "run")
     monkeypatch.setattr(kept_services, "FOLDER", tmp_path / "run")
     monkeypatch.setattr(facts, "HOME", tmp_path / "home")
+    monkeypatch.chdir(tmp_path)
+    write_cluster(HERE.resolved)
     yield made
     made.close()
 
 
-def arrive(version, name="shop", node="n1", **more):
+def arrive(version, name="shop", node="1", **more):
     """Mount data on which a version has last run."""
     first = Record(Invocation("shop", "/srv/shop"), node, {"web": [name, image_id(version)], **more})
     record.change("shop", lambda _: first, first)
 
 
 def recorded():
-    return int(record.note_containers("shop", "n2").images["web"][1][7:], 16)
+    return int(record.note_containers("shop", "2").images["web"][1][7:], 16)
 
 
 def lacks():
@@ -77,7 +87,7 @@ def test_a_start_refuses_an_older_image_of_the_same_name(engine):
     arrive(2)
     with pytest.raises(StepError, match=r"last run with the image shop .* Bring n1 back.* docker compose up -d"):
         starting.start(HERE, Peer(engine))
-    assert (engine.started, record.read("shop").node) == ([], "n1")
+    assert (engine.started, record.read("shop").node) == ([], "1")
 
 
 def test_a_person_can_choose_the_older_image(engine):
@@ -98,7 +108,7 @@ def test_a_start_fetches_the_image_and_gives_it_the_name(engine):
 def test_a_pull_alone_updates_nothing_and_is_not_lost(engine):
     engine.pull("old", 1)
     engine.pull("shop", 2)
-    arrive(1, node="n2")
+    arrive(1, node="2")
     starting.start(HERE, Peer(engine))
     assert (engine.started, engine.names["shop"], recorded()) == ([("web", 1)], image_id(2), 1)
 
@@ -110,7 +120,7 @@ def test_an_edit_that_was_not_applied_and_a_digest_get_the_recorded_image(engine
     arrive(2, ran)
     starting.start(HERE, Peer(engine, 2))
     assert engine.started == [("web", 2)]
-    assert record.note_containers("shop", "n2").images["web"] == [ran, image_id(2)]
+    assert record.note_containers("shop", "2").images["web"] == [ran, image_id(2)]
 
 
 def test_two_services_with_one_name_keep_their_own_versions(engine):
@@ -132,7 +142,7 @@ def test_a_container_from_before_the_boot_neither_counts_nor_starts(engine):
 def test_nor_does_a_second_copy_from_before_the_data_came(engine):
     engine.pull("shop", 1)
     engine.create("web", "shop", running=False, created_s=time.time() - 1)
-    assert record.note_containers("shop", "n2") is None
+    assert record.note_containers("shop", "2") is None
     arrive(2)
     assert recorded() == 2
 
@@ -140,13 +150,13 @@ def test_nor_does_a_second_copy_from_before_the_data_came(engine):
 def test_it_counts_if_no_other_node_has_had_the_data_since(engine):
     engine.pull("shop", 2)
     engine.create("web", "shop", running=False, created_s=1)
-    arrive(1, node="n2")
+    arrive(1, node="2")
     assert recorded() == 2
 
 
 def test_a_migration_by_compose_run_counts_and_outlasts_its_container(engine):
     engine.pull("shop", 1)
-    arrive(1, node="n2")
+    arrive(1, node="2")
     engine.create("web", "shop")
     assert recorded() == 1
     engine.pull("shop", 2)
@@ -159,7 +169,7 @@ def test_a_migration_by_compose_run_counts_and_outlasts_its_container(engine):
 def test_compose_run_with_an_older_image_does_not_take_the_data_back(engine):
     engine.pull("shop", 2)
     engine.pull("shop:old", 1)
-    arrive(2, node="n2")
+    arrive(2, node="2")
     engine.create("web", "shop")
     engine.create("web", "shop:old", one_off=True)
     assert recorded() == 2
@@ -212,7 +222,7 @@ def test_a_mirrors_copy_neither_starts_nor_notes_a_second_copy(engine, promote):
     engine.pull("shop", 1)
     arrive(2)
     engine.create("web", "shop", created_s=time.time() - 1)
-    assert record.note_containers("shop", "n2") is None is record.read("shop")
+    assert record.note_containers("shop", "2") is None is record.read("shop")
     with pytest.raises(StepError, match="n2 is not the source of the mirror"):
         starting.start(HERE, Peer(engine, 2))
     promote()
@@ -325,14 +335,12 @@ def test_a_stopped_docker_is_told_and_not_started(engine):
         (100, [b"x" * 600] * 2, "too little room"),
     ],
 )
-def test_a_copy_is_bounded_and_has_the_right_id(engine, monkeypatch, tmp_path, size, blocks, why):
+def test_a_copy_is_bounded_and_has_the_right_id(engine, monkeypatch, size, blocks, why):
     frames = iter((*blocks, b""))
     link = SimpleNamespace(send=lambda **_: None, receive=lambda: {"size": size}, receive_bytes=lambda: next(frames))
     monkeypatch.setattr(images.Caller, "call", contextmanager(lambda *_: (yield link)))
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=images.RESERVE_BYTES + 2000))
-    cluster = {"cluster": {"key_file": ""}, "nodes": [{"name": "n1", "endpoints": [{"host": "127.0.0.1"}]}]}
-    (resolved := tmp_path / "resolved.json").write_text(json.dumps(cluster))
-    failed = Exchange(Settings("shop", "", "n2", ["n1"], 1, str(resolved))).fetch({image_id(1): "shop"})
+    failed = Exchange(HERE).fetch({image_id(1): "shop"})
     assert why in failed[image_id(1)] if why else not failed
     assert (image_id(1) in engine.images) is not bool(why)
     assert engine.flushes == [("sync", engine.images)]
@@ -353,7 +361,7 @@ def test_an_image_whose_copy_a_power_cut_has_ended_does_not_start(engine, tmp_pa
 
 
 def test_the_active_node_flushes_each_new_image_once(engine):
-    arrive(1, node="n2")
+    arrive(1, node="2")
     keeper = Keeper(HERE, Peer(engine))
     for now_s, version in enumerate((1, 1, 2)):
         engine.pull("shop", version)
@@ -372,6 +380,34 @@ def test_a_node_gives_only_the_images_of_the_project(engine):
         asking.send, asking.send_bytes = lambda **message: sent.append(next(iter(message))), sent.append
         Exchange(HERE).serve(asking)
     assert sent == ["size", f"archive of {image_id(1)}".encode(), b"", "refused"]
+
+
+def test_both_nodes_talk_to_each_other_after_each_rename(engine):
+    Path("keys").write_text(f"1 {'ab' * 32}\n")
+    Path("keys").chmod(0o600)
+    arrive(1)
+    with listen(0) as free:
+        port = free.getsockname()[1]
+    spare = Exchange(replace(HERE, port=port))
+    active = Exchange(replace(HERE, node="1", peers=["2"], resolved="active.json"))
+    with closing(Listener(port, active)) as listener:
+        for names in (("n1", "n2"), ("alpha", "n2"), ("alpha", "n1")):
+            write_cluster("active.json", names, own=1)
+            write_cluster(HERE.resolved, names)
+            listener.open()
+            assert spare.ask_wanted() == {image_id(1): "shop"}
+
+
+def test_a_node_that_has_got_the_name_of_the_other_one_is_not_taken_for_it(engine):
+    arrive(1)
+    write_cluster(HERE.resolved, ("alpha", "n1"))
+    with pytest.raises(StepError, match="Bring alpha back"):
+        starting.start(HERE, Peer(engine))
+    assert record.read("shop").node != HERE.node
+
+
+def test_a_node_is_named_by_its_id_before_the_daemon_starts():
+    assert replace(HERE, resolved="/absent").describe("1") == "the node with the id 1"
 
 
 def test_a_log_has_no_secret_of_its_container(engine):
@@ -412,7 +448,7 @@ def test_the_spare_says_when_an_update_has_spoiled_the_failover(engine, monkeypa
     monkeypatch.setattr(outlook.address, "own_addresses", lambda: dict.fromkeys(own, "eth0"))
     monkeypatch.setattr(outlook.address, "own_beside", lambda _: "192.0.2.1")
     engine.pull("shop", 1)
-    arrive(1, node="n2")
+    arrive(1, node="2")
     active = Keeper(HERE, Peer(engine))
     active.do_round(0)
     assert told_to_the_spare(engine) == []
@@ -427,7 +463,7 @@ def test_the_spare_says_when_an_update_has_spoiled_the_failover(engine, monkeypa
 
 def test_an_anonymous_volume_of_a_new_image_is_told_until_a_person_accepts_it(engine):
     engine.pull("shop", 1)
-    arrive(1, node="n2")
+    arrive(1, node="2")
     made = engine.create("web", "shop")
     made["Mounts"] = [{"Type": "volume", "Destination": "/state"}]
     active = Keeper(HERE, Peer(engine))
@@ -440,7 +476,7 @@ def test_an_anonymous_volume_of_a_new_image_is_told_until_a_person_accepts_it(en
 
 def test_files_that_compose_cannot_read_are_told_and_an_idle_project_starts_no_compose(engine, monkeypatch, tmp_path):
     (file := tmp_path / "compose.yml").write_text("good")
-    first = Record(Invocation("shop", "/srv/shop", [str(file)]), "n2", {"web": ["shop", image_id(1)]})
+    first = Record(Invocation("shop", "/srv/shop", [str(file)]), "2", {"web": ["shop", image_id(1)]})
     record.change("shop", lambda _: first, first)
     engine.pull("shop", 1)
     active = Keeper(HERE, Peer(engine))
@@ -470,7 +506,7 @@ def test_a_service_that_a_person_has_removed_is_neither_missed_nor_started_again
 ):
     engine.pull("shop", 1)
     engine.config["services"]["admin"] = {"image": "shop", **service}
-    arrive(1, node="n2")
+    arrive(1, node="2")
     keeper, watch = Keeper(HERE, Peer(engine)), Watch(0)
 
     def monitor(now_s):
@@ -493,7 +529,7 @@ def test_a_container_that_never_becomes_healthy_is_a_finding(engine, monkeypatch
     monkeypatch.setattr(checks, "show", lambda _: {"ActiveState": "active"})
     HERE.save()
     engine.pull("shop", 1)
-    arrive(1, node="n2")
+    arrive(1, node="2")
     made, causes = engine.create("web", "shop", health="starting"), []
     for health in ("starting", "unhealthy", "healthy"):
         made["State"]["Health"]["Status"] = health
