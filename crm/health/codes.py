@@ -200,7 +200,7 @@ ROWS: Final[Mapping[str, Row]] = {
     # data
     Code.REPLICA_BEHIND: _data(Evidence.COPY, _LAGS, becomes=_BAD_COPY),
     Code.REPLICA_UNKNOWN: _data(Evidence.COPY, _LAGS, becomes=_BAD_COPY),
-    Code.REPLICA_BANNED: _data(),
+    Code.REPLICA_BANNED: _data(after=After.ABSENCE | After.START),
     Code.SPLIT_BRAIN: _data(Evidence.STANDBY, becomes=_BAD_COPY),
     Code.WRITES_SUSPENDED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE, After.STALL),
     Code.LAST_COPY: _data(Evidence.STANDBY, _LAGS),

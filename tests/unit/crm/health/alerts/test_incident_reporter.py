@@ -203,6 +203,7 @@ def test_stored_lists_merge_in_any_order_and_survive_damage(seed: int) -> None:
 
 LAST_COPY = Problem("last-copy", "db", "warning", "One copy is left.")
 BEHIND = Problem("replica-behind", "db", "warning", "n2 is behind.")
+BANNED = Problem("replica-banned", "db", "warning", "n1 lacks writes.")
 NO_SPARE = Problem("no-spare-node", "shop", "warning", "No spare.")
 
 
@@ -216,6 +217,15 @@ def test_planned_work_is_silent_until_the_copies_have_caught_up() -> None:
     assert dc.tells(having(LAST_COPY, NO_SPARE), 200) == dc.tells(having(BEHIND, NO_SPARE), 200) == []
     assert dc.tells(GOOD, 1) == []
     assert dc.tells(having(BEHIND), 31) == ["n2 is behind."], "a later fault is not part of the work"
+
+
+def test_a_ban_of_drbd_is_told_soon_unless_its_node_has_just_returned() -> None:
+    dc = Member()
+    assert dc.tells(having(BANNED), 31) == [BANNED.cause]
+    dc = Member()
+    dc.narrator.work.on_join("n1", dc.now_ms)
+    assert dc.tells(having(BANNED), 900) == []
+    assert dc.tells(having(BANNED), 1) == [BANNED.cause]
 
 
 @pytest.mark.parametrize(("problem", "seconds"), [(LAST_COPY, 900), (NO_SPARE, 30)])
