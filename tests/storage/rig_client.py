@@ -18,8 +18,8 @@ from rig_stages import machines
 class Client:
     """A store of `recording`: the service `rows`, behind the cluster's address."""
 
-    def __init__(self, rig: Rig) -> None:
-        self.rig = rig
+    def __init__(self, rig: Rig, address: str = ADDRESS, port: int = 7001, file: str = "/srv/data/rows") -> None:
+        self.rig, self._place, self._file = rig, (address, port), file
         self.writes: list[recording.Write] = []
         self._connection: socket.socket | None = None
         self._is_paused = False
@@ -36,7 +36,7 @@ class Client:
         if self._is_paused:
             raise ConnectionRefusedError
         try:
-            self._connection = self._connection or self.rig.connect(ADDRESS, 7001, 10)
+            self._connection = self._connection or self.rig.connect(*self._place, 10)
             self._connection.sendall(f" {key}\n".encode())
             if not (answer := self._connection.recv(100)):
                 raise ConnectionResetError
@@ -54,25 +54,32 @@ class Client:
         """Wait for some more acknowledgements, and return their node. It must have all earlier writes."""
         before = len(self.writes)
         node = until(lambda: recording.acknowledged(self.writes[before:])[4:], "the service takes writes")[-1].by
-        assert_kept(self.rig, node, "/srv/data/rows", self.writes)
+        assert_kept(self.rig, node, self._file, self.writes)
         return node
 
 
 @contextlib.contextmanager
-def writing(rig: Rig) -> Iterator[Client]:
-    client, stop = Client(rig), threading.Event()
+def recorded(store: recording.Store, writes: list[recording.Write]) -> Iterator[None]:
+    """Write to the store meanwhile, and add each attempt to `writes`."""
+    stop = threading.Event()
 
     def write() -> None:
-        for each in recording.record(client, f"a{secrets.token_hex(2)}", stop, 0.5):
-            client.writes.append(each)
+        for each in recording.record(store, f"a{secrets.token_hex(2)}", stop, 0.5):
+            writes.append(each)
 
     thread = threading.Thread(target=write)
     thread.start()
     try:
-        yield client
+        yield
     finally:
         stop.set()
         thread.join()
+
+
+@contextlib.contextmanager
+def writing(rig: Rig) -> Iterator[Client]:
+    with recorded(client := Client(rig), client.writes):
+        yield client
 
 
 @contextlib.contextmanager

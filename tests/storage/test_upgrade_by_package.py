@@ -1,17 +1,28 @@
-"""The package replaces 0.5.0 under a running site. Its keepers and its guard for Docker then miss their old files."""
+"""The package replaces 0.5.0 under a running site.
+
+The old keepers and the guard for Docker then miss their files. No client loses a write, and open alerts stay open.
+"""
 
 from __future__ import annotations
 
+import json
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 import pytest
+import recording
 import rig_image
+import volume_service
 from application_machines import unpack
 from applications.table import Application
-from rig import NODES, Rig
+from data_faults import stores
+from rig import NODES, Rig, until
+from rig_alerts import alerted
+from rig_client import Client, recorded
 from rig_faults import cut_power, other
 from rig_stages import MARKS, booted, clustered, joined, machines, settle, user_mode_files
 from test_docker import BOTH, DOCKER, assert_boots_without_the_shop, protected, serving, with_shop
@@ -32,6 +43,16 @@ from agents.engines.naming import Named
 boot.guard("shop.service", [Named("docker", name=each) for each in %r], "")
 """
 SQL = "cd / && runuser -u postgres -- psql -Atc"
+SAFE = (["current", "current", "follows"], ["current"] * 3)
+"""The progress of the copies. Only the mirror is asynchronous."""
+NOTES = "/srv/notes/notes.log"
+SITE = f"""set -e
+mkdir /srv/notes
+printf '[Service]\\nExecStart=/usr/sbin/rows {NOTES} 7002\\n' > /etc/systemd/system/notes.service
+printf '[Service]\\nType=oneshot\\nRemainAfterExit=yes\\nExecStart=test -e /etc/repaired\\n' > /etc/systemd/system/report.service
+echo host all {stores.USER} samenet scram-sha-256 >> /etc/postgresql/15/main/pg_hba.conf
+systemctl daemon-reload
+"""
 
 
 def earlier_package() -> Path:
@@ -120,3 +141,114 @@ def test_nothing_restarts_and_the_old_keepers_and_the_guard_go_on(rig: Rig) -> N
     assert_boots_without_the_shop(rig, home)
     rig.run(home, f"test ! -e {unit}")
     rig.wait(holder(rig, "10.77.0.102"), f"{SQL} 'select count(*) from orders' | grep -x 2")
+
+
+def with_postgresql(rig: Rig) -> None:
+    unpack(rig, [Application("tools", "nftables postgresql-15", "", {})])
+
+
+def with_three_stores(rig: Rig) -> None:
+    """Protect a service with a volume, one with a mirrored folder, and PostgreSQL."""
+    volume_service.protected(rig)
+    rig.each(SITE)
+    rig.run("n1", "systemctl start notes && crm --force protect notes --ip 10.77.0.101 --folder /srv/notes")
+    rig.run("n1", "crm --force script run postgresql ip=10.77.0.102")
+    settle(rig)
+    user = f"create user {stores.USER} password '{stores.PASSWORD}'"
+    table = f"create table writes (k text); grant insert on writes to {stores.USER}"
+    rig.run(holder(rig, "10.77.0.102"), f'{SQL} "{user}; {table}"')
+
+
+def await_spares(rig: Rig) -> None:
+    """Wait as the release notes say: until each copy could take over."""
+
+    def progress() -> list[str]:
+        return [each["progress"] for each in json.loads(rig.attempt("n1", "crm status --json").stdout)["standbys"]]
+
+    until(lambda: sorted(progress()) in SAFE, "all copies can take over", every_s=5)
+    rig.wait("n1", "crm data status | grep 'spare  *has all data'")
+    settle(rig)
+
+
+def with_moves(rig: Rig, observe: Callable[[str], None]) -> None:
+    for node in (other(home := holder(rig, volume_service.ADDRESS)), home):
+        rig.run(node, "crm --force cluster stop && dpkg -i /root/present.deb && crm cluster start")
+        joined(rig)
+        await_spares(rig)
+        observe(f"after-{node}")
+
+
+def in_maintenance(rig: Rig, observe: Callable[[str], None]) -> None:
+    rig.run("n1", "crm --force maintenance on")
+    for node in NODES:
+        rig.run(node, "dpkg -i /root/present.deb")
+        joined(rig)
+        settle(rig)
+    rig.run("n1", "crm maintenance off")
+    for node in NODES:
+        settle(rig)
+        rig.run(node, "crm cluster renew-keepers")
+    await_spares(rig)
+    observe("after-both")
+
+
+def await_alert(messages: list[dict[str, Any]], word: str) -> str:
+    """Return the id of the finding whose message has this word."""
+    return str(
+        until(lambda: [each for each in messages if word in each["desc"]], f"an alert has {word}")[0]["findings"]
+    )
+
+
+def list_states(messages: list[dict[str, Any]], finding: str) -> list[str]:
+    return [each["state"] for each in messages if finding in each["findings"].split()]
+
+
+def spoil(rig: Rig, messages: list[dict[str, Any]], name: str) -> str:
+    """Give n2 a cron job that cannot reach the cluster. Return the id of that warning, when its alert has come."""
+    rig.run("n2", f"echo '0 0 1 1 * root /opt/old/bin/crm_mon -1' > /etc/cron.d/{name}")
+    rig.attempt("n2", "crm cluster health")  # It repeats the node's check at once.
+    return await_alert(messages, f"/etc/cron.d/{name}")
+
+
+@pytest.mark.parametrize("upgrade", [with_moves, in_maintenance])
+def test_no_write_is_lost_and_open_alerts_are_neither_resolved_nor_repeated(
+    upgrade: Callable[[Rig, Callable[[str], None]], None],
+) -> None:
+    if not user_mode_files():
+        pytest.skip("needs User-mode Linux")
+    stages = (with_postgresql, booted, with_the_release, clustered, volume_service.installed, with_three_stores)
+    with machines(*stages, user_mode=True) as rig, alerted(rig) as messages, ExitStack() as clients:
+        rows, notes = Client(rig), Client(rig, "10.77.0.101", 7002, NOTES)
+        database = stores.Postgresql(lambda port: rig.connect("10.77.0.102", port, 10), "db")
+        commits: list[recording.Write] = []
+        for store, writes in ((rows, rows.writes), (notes, notes.writes), (database, commits)):
+            clients.enter_context(recorded(store, writes))
+        await_spares(rig)
+        rig.run("n1", "crm --force configure primitive report systemd:report op monitor interval=60s")
+        opened = [await_alert(messages, "report")]
+
+        def observe(moment: str) -> None:
+            # A new warning takes longer than the end or the repetition of an alert. So these would have come by then.
+            opened.append(spoil(rig, messages, moment))
+            assert [(each["state"], each["findings"]) for each in messages] == [("problem", each) for each in opened], (
+                messages
+            )
+            rows.server()
+            notes.server()
+            before = len(commits)
+            until(lambda: recording.acknowledged(commits[before:]), "PostgreSQL takes writes")
+            so_far = list(commits)
+            assert not recording.lost(so_far, rig.run(holder(rig, "10.77.0.102"), f"{SQL} 'table writes'").split())
+
+        observe("before")
+        upgrade(rig, observe)
+        said = rig.attempt("n1", "crm status").stdout
+        assert "Mixed versions" not in said and "older than its package" not in said, said
+        assert not rig.fencings()
+        volume_service.assert_whole(rig, rows.server())
+
+        # The new release ends the alerts of the old one.
+        rig.each("touch /etc/repaired && rm -f /etc/cron.d/{before,after-*}")
+        rig.run("n2", "crm resource cleanup report; crm cluster health; true")
+        until(lambda: all(len(list_states(messages, each)) > 1 for each in opened), "all alerts have ended")
+        assert [list_states(messages, each) for each in opened] == [["problem", "resolved"]] * len(opened), messages
