@@ -172,7 +172,8 @@ def await_spares(rig: Rig) -> None:
 
 def with_moves(rig: Rig, observe: Callable[[str], None]) -> None:
     for node in (other(home := holder(rig, volume_service.ADDRESS)), home):
-        rig.run(node, "crm --force cluster stop && dpkg -i /root/present.deb && crm cluster start")
+        # On a busy host, the daemons of these machines need longer than `crm cluster start` waits.
+        rig.run(node, "crm --force cluster stop && dpkg -i /root/present.deb && systemctl start vigild")
         joined(rig)
         await_spares(rig)
         observe(f"after-{node}")
