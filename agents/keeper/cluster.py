@@ -6,6 +6,7 @@ The command-line tools cannot replace a value only if it is unchanged, and each 
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -138,6 +139,11 @@ class Cluster:
         except ApiError as error:
             raise NotNow(error.message) from None
 
+    @property
+    def links_due_s(self) -> float:
+        """The time of the next question about the links. No event tells that one of several links is cut."""
+        return self._links_due_s if any(len(each) > 1 for each in self._hosts().values()) else math.inf
+
     def has_other_links(self) -> bool:
         """Return whether a link was cut or repaired since the last `usable_addresses`."""
         before = self.cut_addresses()
@@ -176,7 +182,7 @@ class Cluster:
     def usable_addresses(self) -> dict[str, list[str]]:
         """Return the addresses at which each node can be reached now, the best first."""
         hosts, now_s = self._hosts(), self._clock.steady_s()
-        if any(len(each) > 1 for each in hosts.values()) and now_s >= self._links_due_s:
+        if now_s >= self.links_due_s:
             self._links_due_s = now_s + LINKS_S
             with suppress(NotNow):  # The last answer stays.
                 self._links.see(self._call("messaging.query", name="links"), now_s)

@@ -11,6 +11,7 @@ A rest decides nothing. It only ends, and the rounds judge what has happened.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol
 
 from agents.keeper.alarms import Alarms
@@ -82,15 +83,27 @@ class Rest:
     def take(self, descriptors: Collection[int], goes_on: Callable[[], bool] = lambda: True) -> set[int]:
         """Rest until a round is needed. Return the descriptors that have input. `goes_on` follows each glance."""
         assert self._question is not None
+        watched = [*descriptors, self._question.fileno(), *self._lookout.alarms.descriptors]
+        ready: set[int] | None = set()
+        with suppress(OSError):  # The next round says what is wrong.
+            ready = self._await_news(watched, goes_on)
+        if ready is not None:
+            self.end()
+        return ready or set()
+
+    def _await_news(self, watched: list[int], goes_on: Callable[[], bool]) -> set[int] | None:
+        """Return the descriptors that have input, which are none after a glance. None: the slow poll is due."""
         clock, lookout = self._clock, self._lookout
-        until_s = clock.steady_s() + POLL_S
-        watched = [*descriptors, self._question.fileno(), *lookout.alarms.descriptors]
-        while not (ready := clock.wait(watched, min(lookout.glance_s, until_s - clock.steady_s()))):
-            if clock.steady_s() >= until_s:
-                return ready
-            if not lookout.is_unchanged() or self._cluster.has_other_links() or not goes_on():
+        until_s, glance_s = clock.steady_s() + POLL_S, clock.steady_s() + lookout.glance_s
+        while not (ready := clock.wait(watched, min(until_s, glance_s, self._cluster.links_due_s) - clock.steady_s())):
+            if self._cluster.has_other_links():
                 break
-        self.end()
+            if clock.steady_s() >= until_s:
+                return None
+            if clock.steady_s() >= glance_s:
+                if not (lookout.is_unchanged() and goes_on()):
+                    break
+                glance_s = clock.steady_s() + lookout.glance_s
         return ready
 
     def end(self) -> None:

@@ -22,6 +22,8 @@ from agents.common.net.link_events import LinkEvents
 from agents.runner.inline_monitors import KEEPERS
 from agents.types import AgentId
 
+VERDICT_DELAY_S: Final = 0.5
+"""A failed primary withdraws its score, and is demoted at once. That would have to wait for a running monitor."""
 _NOTIFY: Final = AgentId("ocf", "vigil", "Notify")
 _TRACK_FILE: Final = AgentId("ocf", "vigil", "TrackFile")
 _KEPT: Final = frozenset(AgentId("ocf", "vigil", each.type) for each in KEEPERS)
@@ -38,6 +40,7 @@ class InputWatch:
         self._inotify: int | None = None
         self._paths: dict[str, list[Path]] = {}
         self._files: dict[str, set[tuple[int, str]]] = {}
+        self._delayed: dict[str, asyncio.TimerHandle | None] = {}
 
     def watch(self, resource: str, agent: AgentId, parameters: Mapping[str, str]) -> None:
         """Watch the inputs of a resource. What cannot be watched is left to the monitor's interval."""
@@ -45,6 +48,7 @@ class InputWatch:
             entries = parameters.get("files", "").split(";")
             self._watch_files(resource, [Path(" ".join(each.split()[1:])) for each in entries])
         elif agent in _KEPT:
+            self._delayed.setdefault(resource)
             files = f"{agent.type}-{resource.partition(':')[0]}"
             self._watch_files(resource, [self._rsctmp / f"{files}.{each}" for each in ("verdict", "news")])
         elif agent == _NOTIFY:
@@ -64,8 +68,12 @@ class InputWatch:
         self._paths.pop(resource, None)
         self._files.pop(resource, None)
         self._network.forget(resource)
+        if timer := self._delayed.pop(resource, None):
+            timer.cancel()
 
     def close(self) -> None:
+        for resource in list(self._delayed):
+            self.forget(resource)
         self._network.close()
         if self._inotify is not None:
             asyncio.get_running_loop().remove_reader(self._inotify)
@@ -93,4 +101,11 @@ class InputWatch:
         if is_unsure := not all(name for _, name in events):  # A folder has gone, or the kernel has dropped events.
             self._paths.clear()
         for resource in [name for name, files in self._files.items() if is_unsure or files & events]:
-            self._changed(resource)
+            if resource not in self._delayed:
+                self._changed(resource)
+            elif self._delayed[resource] is None:
+                self._delayed[resource] = asyncio.get_running_loop().call_later(VERDICT_DELAY_S, self._tell, resource)
+
+    def _tell(self, resource: str) -> None:
+        self._delayed[resource] = None
+        self._changed(resource)

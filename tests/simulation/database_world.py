@@ -179,6 +179,7 @@ class Life(Clock):
         if method == "keeper.view":
             self.known, self.round_due_s = self.world.facts_for(self.node), math.inf
         if method == "cib.apply":  # The members save the record, and the servers go on meanwhile.
+            self.world.require(self.node.is_member, "record", f"{self.node.name} stores one while it is cut off")
             self.sleep(self.world.random.uniform(0, 0.2))
         answer = self.world.answer_to(self.node, method, given)
         if method == "cib.apply" and self.node.loses_answer:
@@ -263,7 +264,8 @@ class World(keeper_cluster.Cluster):
         if node.is_member or method == "maintenance.holds":
             return self.answer(method, given)
         # The node is cut off, and knows it. The half of a pair keeps its quorum.
-        self.require(method != "cib.apply", "record", f"{node.name} stores one while it is cut off")
+        if method == "cib.apply":
+            raise ApiError(errors.UNCERTAIN, "the members have changed meanwhile")
         if method == "attribute.update":
             node.attributes[given["name"]] = given["value"] or ""
         membership = node.last_view["membership"] | {"group": [node.name], "quorate": self.is_pair, "view": -1}

@@ -330,8 +330,8 @@ def test_resting_keepers_follow_the_cluster_and_notice_a_hung_postmaster(debian:
     debian.rests(standby)
     debian.rests(primary)
     debian.on(primary, f"kill -STOP $(head -1 {debian.data}/postmaster.pid)")
-    debian.until(standby, "crm_mon -1 | grep -q 'PostgreSQL has not answered'")
-    debian.healed()
+    debian.serves(standby)
+    assert debian.healed() == (standby, primary)
     debian.crm(primary, "resource", "cleanup", "dbs")
 
 

@@ -1,5 +1,6 @@
 """A keeper rests only after its rounds have run under the alarms, and each kind of news ends the rest."""
 
+import math
 import os
 import subprocess
 import sys
@@ -18,7 +19,7 @@ REQUESTS, QUESTION, ALARM = 1, 2, 3
 class Surroundings:
     """The clock, the cluster and the lookout of a rest. `ready`: the descriptors with input."""
 
-    glance_s, stamp = GLANCE_S, "first"
+    glance_s, stamp, links_due_s = GLANCE_S, "first", math.inf
 
     def __init__(self):
         self.now_s, self.ready, self.glances, self.refusal = 0.0, set(), [], None
@@ -84,10 +85,14 @@ def test_an_event_ends_the_rest_at_once_and_all_inspections_run_again(resting, d
     assert resting.rounds_until_rest() == QUIET_S + SETTLE_S
 
 
-@pytest.mark.parametrize("news", ["has_changed", "has_lost_link"])
-def test_a_glance_ends_the_rest(resting, news):
-    began_s = resting.now_s
-    setattr(resting, news, True)
+def test_a_cut_link_does_not_wait_for_a_glance(resting):
+    resting.links_due_s, resting.has_lost_link = resting.now_s + 1, True
+    resting.rest.take([REQUESTS])
+    assert (resting.now_s, resting.glances, resting.is_asking) == (resting.links_due_s, [], False)
+
+
+def test_a_glance_ends_the_rest(resting):
+    began_s, resting.has_changed = resting.now_s, True
     resting.rest.take([REQUESTS])
     assert resting.now_s == began_s + GLANCE_S
     assert not resting.rest.is_due("quiet")
