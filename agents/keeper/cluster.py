@@ -77,6 +77,7 @@ class View(NamedTuple):
     `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
     `maintenance`: the cluster leaves the database alone on this node. `void`: the CIB has no record, or one from before
     the resource was removed. `values`: the transient attributes of each node that have the resource in their name.
+    `mixed`: a member may run a release before 0.6.0.
     """
 
     nodes: tuple[str, ...]
@@ -90,6 +91,7 @@ class View(NamedTuple):
     maintenance: bool = False
     void: bool = False
     values: Mapping[str, Mapping[str, str]] = {}
+    mixed: bool = True
 
 
 class Cluster:
@@ -128,7 +130,7 @@ class Cluster:
         void = stored is None or replication_record.VOID in text.split()
         maintenance = self._is_in_maintenance(version)
         self.stamp = answer.get("stamp", "")
-        return view._replace(maintenance=maintenance, void=void, values=values)
+        return view._replace(maintenance=maintenance, void=void, values=values, mixed=answer.get("mixed", True))
 
     def await_change(self) -> Question:
         """Return a request that ends as soon as the last view is outdated, or the daemon has ended."""

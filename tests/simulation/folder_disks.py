@@ -69,11 +69,15 @@ class Copy:
 
     def resign(self):
         self.settle()
-        self.note(leading=False)
+        if not self.unmounted:
+            self.note(leading=False)
         self.term = ""
 
     def settle(self):
         disk = self.disk
+        if self.unmounted:
+            self.evidence = Evidence(Health.UNMOUNTED)
+            return
         if not self.term:
             self.edits, self.evidence = disk.differences(), disk.judge()
             return
@@ -149,7 +153,7 @@ class Spare(Role):
     def step(self):
         """Fetch some of the missing files. Each spare has its own luck, so each can have what the other lacks."""
         source, copy, world = self.reach(self.source, Source), self.copy, self.world
-        if not source or world.random.random() < 0.3:
+        if not source or copy.unmounted or source.copy.unmounted or (world.has_uploads and world.random.random() < 0.3):
             return
         theirs = source.copy
         theirs.settle()
@@ -177,7 +181,7 @@ class Spare(Role):
         copy.settle()
         standing = source.standing(self.machine.name)
         self.as_of = self.complete_at = standing.as_of = standing.heard = self.world.now_s
-        standing.tick = theirs.tick
+        standing.tick, self.world.nodes[self.machine.name].synced_s = theirs.tick, self.world.now_s
 
 
 class Giver(Role):
@@ -214,12 +218,12 @@ class Taker(Role):
 
 
 class Machine:
-    aside, bell = "", -1
+    aside, bell = "", staticmethod(lambda: False)
 
     def __init__(self, world, node):
         self.world, self.name, self.roles = world, node.name, {}
         self.copy = Copy(world, node.disk, node.given.scope)
-        self.service = SimpleNamespace(failure="", tend=lambda **_: None)
+        self.service = SimpleNamespace(failure="", has_reload_due=False, tend=lambda **_: None)
         self.witnesses = SimpleNamespace(heard=self.examine)
         self.copy.step()
 

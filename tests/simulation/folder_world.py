@@ -6,8 +6,10 @@
 The keeper, its rules and its dealings with the cluster are real. The daemon is a table of attributes and one record.
 The policy promotes any node with a score, as constraints could, and at times by a score that is no longer true. Time
 passes only while a keeper waits, or between two actions. So faults also strike amid a promotion or a demotion.
+`folder_rests` has the histories in which keepers rest.
 """
 
+import inspect
 import json
 import os
 import tempfile
@@ -19,6 +21,7 @@ from folder_disks import Disk, Machine
 from keeper_cluster import NAMES, Broken, Cluster, Killed, main
 
 from agents.common.formats import replication_record
+from agents.common.formats.mirror_attributes import Loss
 from agents.keeper.loop import CALM_S
 from agents.keeper.rules import NEVER
 from agents.sdk import AgentFailure
@@ -85,14 +88,17 @@ class Life:
 
 
 class Node:
-    """`is_on`: it has power. `is_member`: the cluster takes it for alive. `due_s`: its next boot, start or round."""
+    """`is_on`: it has power. `is_member`: the cluster takes it for alive. `due_s`: its next boot, start or round.
+
+    `synced_s`: when it has last had all files of a source.
+    """
 
     def __init__(self, world, name):
         self.name, self.disk, self.attributes = name, Disk(), {}
         self.is_on = self.is_member = True
         self.life = self.machine = self.keeper = None
         self.is_busy, self.writes_left = False, 0
-        self.due_s = self.off_s = self.standby_s = self.touched_s = 0.0
+        self.due_s = self.off_s = self.standby_s = self.touched_s = self.synced_s = self.unmounted_s = 0.0
         self.by_hand, self.is_damaged = set(), False
         values = {"paths": "/srv/shop", "max_lag": str(MAX_LAG_S), "CRM_meta_on_node": name}
         with mock.patch.dict(os.environ, {f"OCF_RESKEY_{k}": v for k, v in values.items()}, OCF_RESOURCE_INSTANCE="f"):
@@ -104,6 +110,8 @@ class Node:
 
 class World(Cluster):
     """`safe`: the uploads that each later primary must have. `last`: all that the last primary has had."""
+
+    life_class, faults_s, has_uploads = Life, FAULTS_S, True
 
     def __init__(self, seed, home):
         super().__init__(seed, home, "f")
@@ -126,23 +134,33 @@ class World(Cluster):
 
     def step(self):
         self.now_s += STEP_S
-        if self.now_s < self.faults_until_s and self.random.random() < STEP_S / self.calm_s:
-            self.strike()
+        if self.now_s < self.faults_until_s:
+            self.disturb()
         if self.doomed_s and self.now_s > self.doomed_s and self.promoted:
             self.doomed_s = 0
             self.cut_power(self.promoted)
-        if self.serving and self.random.random() < 0.4:
+        if self.serving and self.has_uploads and self.random.random() < 0.4:
             self.last[name := self.new_name("upload")] = self.serving.disk.files[name] = self.now_s
         for node in self.random.sample(list(self.nodes.values()), len(NAMES)):
             self.step_node(node)
         self.watch()
+
+    def disturb(self):
+        if self.random.random() < STEP_S / self.calm_s:
+            self.strike()
+
+    def is_due(self, node):
+        return self.now_s >= node.due_s
+
+    def pause(self, node):
+        """Let a keeper wait for its next round. Here `due_s` is all that it waits for."""
 
     def step_node(self, node):
         if not node.is_on and node.is_member and self.now_s >= node.off_s + DEADTIME_S:
             self.set_member(node, False)
         if node.machine:
             node.machine.step()
-        if node.is_busy or self.now_s < node.due_s:
+        if node.is_busy or not self.is_due(node):
             return
         if not node.is_on:
             self.tell(f"{node.name} boots")
@@ -152,9 +170,10 @@ class World(Cluster):
             node.due_s = self.now_s + CALM_S
             with self.running(node):
                 if node.keeper is None:
-                    node.life, node.machine = Life(self, node), Machine(self, node)
+                    node.life, node.machine = self.life_class(self, node), Machine(self, node)
                     node.keeper = Keeper(node.given, Members(node.given, node.life, node.life), node.machine, node.life)
                 node.keeper.round()
+                self.pause(node)
 
     @contextmanager
     def running(self, node):
@@ -257,7 +276,7 @@ class World(Cluster):
         self.kill(node, 1)
         node.given.file("promoted").unlink(missing_ok=True)
         if node.is_on:
-            node.life = Life(self, node)
+            node.life = self.life_class(self, node)
             with self.running(node), suppress(AgentFailure):
                 Members(node.given, node.life, node.life).tell_rest(node.disk.notes, node.disk.front)
 
@@ -318,6 +337,9 @@ class World(Cluster):
             self.safe = set()
             return
         self.require(self.safe <= files, "safe files", f"{node.name} lacks {sorted(self.safe - files)}")
+        if loss := Loss.parse(node.given.file("promoted").read_text()):
+            ages = [max(self.last.values()) - self.last[name] for name in self.last.keys() - files]
+            self.require(max(ages, default=0) <= loss.span_s, "loss", f"{node.name} lacks more than {loss.span_s} s")
         for other in self.members:
             if other is node or not other.life or max(other.life.began_s, other.touched_s) > began_s - KNOWN_S:
                 continue
@@ -366,8 +388,8 @@ class World(Cluster):
         self.nodes["n1"].disk.files = {self.new_name("upload"): self.now_s for _ in range(3)}
         self.choose(self.nodes["n1"])
         self.require(self.run_until(self.is_whole, HEALING_S), "healing", "the site has not begun")
-        self.faults_until_s = self.now_s + FAULTS_S
-        self.run_until(bool, FAULTS_S)
+        self.faults_until_s = self.now_s + self.faults_s
+        self.run_until(bool, self.faults_s)
         self.cuts, self.doomed_s, self.is_last_move = dict.fromkeys(self.cuts, self.now_s), 0, False
         for each in self.nodes.values():
             each.writes_left = 0
@@ -376,16 +398,22 @@ class World(Cluster):
         self.require(self.run_until(self.is_whole, HEALING_S), "healing", self.stored)
         return self
 
+    def close(self):
+        """End what the history has started."""
 
-def live(seed):
+
+def live(seed, kind=World):
     """Return the world after a history. Raise Broken, with the story as a note."""
     with tempfile.TemporaryDirectory() as home:
-        world = World(seed, Path(home))
+        world = kind(seed, Path(home))
         try:
             return world.run()
         except Broken as error:
-            error.add_note("\n".join((*world.story, f"To repeat it: python tests/simulation/folder_world.py {seed}")))
+            script = os.path.relpath(inspect.getfile(kind))
+            error.add_note("\n".join((*world.story, f"To repeat it: python {script} {seed}")))
             raise
+        finally:
+            world.close()
 
 
 if __name__ == "__main__":

@@ -3,13 +3,16 @@
 from collections import Counter
 
 import pytest
+from folder_rests import live_sleepily
 from folder_world import live
 from keeper_cluster import broken_promise
 
 from agents.common.formats.mirror_attributes import Condition
 from agents.storage.mirror import rules
 from agents.storage.mirror.keeper import Keeper
+from agents.storage.mirror.lookout import MirrorLookout
 from agents.storage.mirror.rules import Health, Work
+from agents.storage.mirror.spare import LagMeter
 
 SEEDS = range(20)
 MORE_SEEDS = range(100, 400)
@@ -24,6 +27,18 @@ def test_histories_keep_all_promises_and_have_something_to_check():
 @pytest.mark.extended
 def test_many_histories_keep_all_promises():
     assert all(live(seed).is_whole() for seed in MORE_SEEDS)
+
+
+def test_resting_keepers_keep_all_promises():
+    counts = live_sleepily(1).counts + live_sleepily(2).counts
+    assert counts["fault in a rest"] >= 6
+    assert min(counts["promotion"] - 2, counts["answer"]) > 0
+
+
+@pytest.mark.long
+@pytest.mark.extended
+def test_many_histories_of_resting_keepers_keep_all_promises():
+    assert all(live_sleepily(seed).is_whole() for seed in range(100, 160))
 
 
 def with_rule(name, change):
@@ -57,6 +72,10 @@ def nobody(*_):
     return []
 
 
+def without_growth(keeper, _):
+    keeper._lag_s = 1  # noqa: SLF001
+
+
 PLANTED = {
     "a spare that lags stays in the record": (4, "safe files", with_rule("standbys", without_lag)),
     "a demotion keeps a spare without the last files": (11, "safe files", with_rule("standbys", without_end)),
@@ -65,6 +84,7 @@ PLANTED = {
     "a spare outside the record gets a score": (0, "invariant", with_rule("condition", without_record)),
     "an older spare serves": (2, "newest copy", with_rule("givers", nobody) + with_rule("rivals", nobody)),
     "a promotion stores no record": (0, "record", [(Keeper, "_store", lambda *_: None)]),
+    "a crash is said to lose only a second": (5, "loss", [(Keeper, "_note_lag", without_growth)]),
 }
 """The seed at which the search begins only saves time. A change of the keeper can alter its course."""
 
@@ -75,3 +95,37 @@ def test_the_histories_find_a_planted_fault(monkeypatch, name):
     for each in fault:
         monkeypatch.setattr(*each)
     assert promise in (broken_promise(live, seed) for seed in range(first, first + 100))
+
+
+def always(*_):
+    return True
+
+
+def source_without_spares(keeper, sight, real=Keeper._quiet_role):  # noqa: SLF001
+    return bool(keeper._source) or real(keeper, sight)  # noqa: SLF001
+
+
+def at_once(meter, spare, question, real=LagMeter.measure):
+    return real(meter, spare, question)._replace(answer=int(question or 0))
+
+
+PLANTED_IN_RESTS = {
+    "a resting spare overlooks a silent source": (3, "notice", (MirrorLookout, "is_unchanged", always)),
+    "a resting keeper overlooks a new file": (0, "waking", (MirrorLookout, "is_unchanged", always)),
+    "a resting source overlooks a silent spare": (0, "notice", (Keeper, "_quiet_role", source_without_spares)),
+    "a rest counts as a time in which no spare follows": (0, "patience", (Keeper, "_goes_on", always)),
+    "a question is answered before the files are there": (1, "answer", (LagMeter, "measure", at_once)),
+    "a keeper never rests": (0, "resting", (Keeper, "_quiet_state", lambda _: None)),
+}
+IN_CI = 1
+"""`.ci/run` has only the first ones."""
+
+
+@pytest.mark.parametrize(
+    "name",
+    [pytest.param(name, marks=pytest.mark.extended if at >= IN_CI else ()) for at, name in enumerate(PLANTED_IN_RESTS)],
+)
+def test_the_histories_of_resting_keepers_find_a_planted_fault(monkeypatch, name):
+    first, promise, fault = PLANTED_IN_RESTS[name]
+    monkeypatch.setattr(*fault)
+    assert promise in (broken_promise(live_sleepily, seed) for seed in range(first, first + 60))

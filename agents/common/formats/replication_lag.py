@@ -11,6 +11,8 @@ from urllib.parse import parse_qsl, urlencode
 
 PREFIX: Final = "measurement-"
 """Beginning of the attribute's name. The id of the database's primitive follows."""
+QUESTION: Final = "{}-question"
+"""The private attribute with which the daemon asks the keeper of folders to measure. Its number only grows."""
 
 
 class ReplicationLag(NamedTuple):
@@ -30,6 +32,8 @@ class ReplicationLag(NamedTuple):
     lag_s: int | None = None
     flow_s: int | None = None
     """The lag of folders without the files that are still open, or that cannot be copied."""
+    answer: int | None = None
+    """The last `QUESTION` after which the spare has caught up. Keepers before 0.6.0 take no questions."""
 
     @property
     def position(self) -> tuple[int, int]:
@@ -38,6 +42,14 @@ class ReplicationLag(NamedTuple):
     def text(self) -> str:
         """Return the value of the attribute. It has no blanks or quotes."""
         return urlencode({name: value for name, value in self._asdict().items() if value not in (None, "")})
+
+
+def number_in(question: str) -> int:
+    """Return the number in the value of `QUESTION`; 0 if there is none."""
+    try:
+        return int(question)
+    except ValueError:
+        return 0
 
 
 def parse(text: str) -> ReplicationLag | None:
@@ -54,6 +66,7 @@ def parse(text: str) -> ReplicationLag | None:
             fields.get("problem", ""),
             int(fields["lag_s"]) if "lag_s" in fields else None,
             int(fields["flow_s"]) if "flow_s" in fields else None,
+            int(fields["answer"]) if "answer" in fields else None,
         )
     except (KeyError, ValueError):
         return None

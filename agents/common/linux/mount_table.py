@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import select
 from collections.abc import Mapping
 from functools import lru_cache
 from pathlib import Path, PurePath
@@ -34,6 +35,22 @@ class Listed(NamedTuple):
     point: str
     kind: str
     options: tuple[str, ...]
+
+
+class Changes:
+    """Tells whether something was mounted or unmounted. The kernel does not tell of a renamed mount point."""
+
+    def __init__(self) -> None:
+        self._descriptor = os.open(MOUNTINFO, os.O_RDONLY)
+        self._poll = select.poll()
+        self._poll.register(self._descriptor, select.POLLPRI)
+
+    def have_come(self) -> bool:
+        """Return whether the table has changed since the last call."""
+        return bool(self._poll.poll(0))
+
+    def close(self) -> None:
+        os.close(self._descriptor)
 
 
 def read_all(table: Path = MOUNTINFO) -> tuple[Mount, ...]:

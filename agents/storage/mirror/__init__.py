@@ -23,6 +23,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `kept_files`, `restoring`, `files_step` | list, discard and restore the kept files, for `crm files` |
 | `agent` | the parameters and the OCF actions |
 | `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |
+| `lookout` | what a resting keeper watches |
 | `host`, `decision_log` | the keeper's threads, and the reasons in its log |
 | `promoted` | tells other programs of which folders this node is the source |
 | `inventory` | what `crm protect` asks a node |

@@ -37,6 +37,10 @@ class Sight(NamedTuple):
     def chosen(self) -> frozenset[str]:
         return self.view.restored
 
+    @property
+    def running(self) -> list[str]:
+        return [node for node, each in self.reports.items() if each.health]
+
 
 class Members(Cluster):
     @property

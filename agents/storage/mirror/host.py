@@ -84,11 +84,14 @@ class MirrorHost:
     def _tend_shelves(self) -> None:
         copy = self.copy
         jumps = ClockJumps(copy.home / "clock", self._clock.epoch_s(), self._clock.steady_s())
+        searched = None
         while True:
             with suppress(OSError):
-                found = trash.Trash(copy.scope, copy.home, self._clock.epoch_s)
+                # The search looks at each file system. A shelf appears only with a mount, or with a changed file.
+                if (readings := copy.ground_watch.readings) != searched:
+                    found = trash.Trash(copy.scope, copy.home, self._clock.epoch_s)
+                    existing, searched = found.existing(), readings
                 copy.rotations.review(found, self._clock.steady_s(), repairing=bool(copy.edits))
-                existing = found.existing()
                 self.aside = ", ".join(found.with_files_aside(copy.rotations.hides, existing))
                 skipped_s = jumps.skipped_s(now_s := self._clock.epoch_s(), self._clock.steady_s())
                 for each in existing:

@@ -16,27 +16,28 @@ from functools import partial
 from typing import Final
 
 from agents.common.foreign_text import printable
-from agents.common.formats import mirror_attributes, monitor_result
+from agents.common.formats import mirror_attributes, monitor_result, replication_lag
 from agents.common.formats.mirror_attributes import Condition, Loss, Overruled
 from agents.common.formats.monitor_result import MonitorResult
-from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import TAKE_OVER, ReplicationRecord
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import NotNow
 from agents.keeper.loop import BUSY_S, CALM_S, Loop, listen
+from agents.keeper.rest import Rest
 from agents.keeper.rules import NEVER, PRIMARY_SCORE, RESERVE_SCORE
 from agents.sdk import AgentFailure, State
-from agents.storage.mirror import decision_log, failed_files, promoted, rules, trash, tree
+from agents.storage.mirror import decision_log, failed_files, promoted, rules, trash
 from agents.storage.mirror.agent import Folders
 from agents.storage.mirror.cluster import Members, Sight
 from agents.storage.mirror.host import MirrorHost
+from agents.storage.mirror.lookout import MirrorLookout
 from agents.storage.mirror.peers import Giver, Peer, Taker
-from agents.storage.mirror.rules import Evidence, Health, Kind, Report
+from agents.storage.mirror.rules import Evidence, Health, Kind, Progress, Report
 from agents.storage.mirror.source import OPEN_S, Source
-from agents.storage.mirror.spare import InUse, Spare
+from agents.storage.mirror.spare import InUse, LagMeter, Spare
 
 ROUND_LIMIT_S: Final = 60.0
-"""After this time without a round, the monitor replaces the keeper."""
+"""After this time without a round, the monitor replaces the keeper. It outlasts the longest rest."""
 FIRST_CHECK_S: Final = 10.0
 """Time for which a start waits for the check of the files, so that the cluster knows all scores when it chooses."""
 PATIENCE_S: Final = 10.0
@@ -64,6 +65,10 @@ class Keeper(Loop):
         self._end: int | None = None
         """The last tick of the service, after a demotion."""
         self._deposed, self._deaf, self._stopped = "", "", False
+        self._meter, self._lookout = LagMeter(clock), MirrorLookout(self._quiet_state)
+        self._rest = Rest(clock, members, self._lookout)
+        self._settled: Sight | None = None
+        """What the last round has seen, if it had no trouble."""
         self._await_check(clock.steady_s() + FIRST_CHECK_S)
 
     @property
@@ -77,13 +82,19 @@ class Keeper(Loop):
         self._write_verdict()
 
     def _pause(self, requests: int) -> set[int]:
-        return self._wait(requests)
+        if not self._rest.is_due(self._lookout.remember()):
+            return self._wait(requests, within_s=BUSY_S if self._meter.is_awaited else CALM_S)
+        ready = self._rest.take([requests, self._machine.bell], self._goes_on)
+        self._write_verdict()  # The round gets its whole time.
+        return self._without_bell(ready)
 
-    def _wait(self, *descriptors: int) -> set[int]:
-        ready = self._clock.wait([*descriptors, self._machine.bell], CALM_S)
+    def _wait(self, *descriptors: int, within_s: float = CALM_S) -> set[int]:
+        return self._without_bell(self._clock.wait([*descriptors, self._machine.bell], within_s))
+
+    def _without_bell(self, ready: set[int]) -> set[int]:
         if self._machine.bell in ready:
             os.eventfd_read(self._machine.bell)
-        return ready
+        return ready - {self._machine.bell}
 
     def serve(self, action: str, deadline: str) -> str:
         self._log(f"is asked to {action}")
@@ -98,9 +109,42 @@ class Keeper(Loop):
             self._write_verdict()
         return ""
 
+    # --- the rest -----------------------------------------------------------------------------------------------------
+
+    def _quiet_state(self) -> object:
+        """Return all that a round would learn from the threads; None if rounds are needed even without a change."""
+        sight, copy, machine = self._settled, self._copy, self._machine
+        has_work = self._giver or self._taker or copy.mass_deletions or machine.service.has_reload_due
+        # Without its watches, the journal does not show that a root has become a link.
+        is_unsound = copy.problem or copy.unmounted or copy.journal.blind or self._deposed
+        if sight is None or sight.chosen or has_work or is_unsound or not (role := self._quiet_role(sight)):
+            return None
+        return role, copy.notes, copy.evidence, copy.front, copy.placing, machine.aside, machine.service.failure
+
+    def _quiet_role(self, sight: Sight) -> object:
+        source, spare = self._source, self._spare
+        if source and sight.record and self._end is None:
+            return self._fit(sight, sight.record), [source.standing(node).restless for node in source.members]
+        if not spare or spare.as_of is None or spare.error or self._meter.is_awaited:
+            return None
+        # Before a planned move, an earlier release waits for a measurement that it cannot ask for.
+        if sight.view.mixed or not sight.reports.get(spare.source, Report()).sending:
+            return None
+        return self._meter.lags_s(spare), spare.lacking, spare.withheld_roots, spare.flaw
+
+    def _goes_on(self) -> bool:
+        """Renew after a good glance what each round renews, so that the rest does not count as a time of silence."""
+        self._served_s = self._clock.epoch_s()
+        if self._spare:
+            self._note_lag(self._spare)
+        if self._source and self._settled:
+            self._note_followers(self._source, self._settled)
+        return True
+
     # --- roles --------------------------------------------------------------------------------------------------------
 
     def _try_round(self) -> None:
+        self._settled = None
         try:
             trouble = self._round()
         except NotNow as error:
@@ -118,6 +162,9 @@ class Keeper(Loop):
         except NotNow as error:
             trouble = str(error)
         self._publish(sight)
+        # A demoted source soon asks the stopped nodes again.
+        if not trouble and self._promoted == bool(self._source):
+            self._settled = sight
         return trouble
 
     def _look(self) -> Sight:
@@ -194,23 +241,27 @@ class Keeper(Loop):
                 return
         self._source.members, self._source.final = others, self._end is not None
         self._source.max_lag_s = self._given.max_lag
-        if rules.are_followers(
-            self._source.progress(), dict.fromkeys(sight.view.present, Report()) | {**sight.reports}
-        ):
+        self._note_followers(self._source, sight)
+
+    def _note_followers(self, source: Source, sight: Sight) -> None:
+        if rules.are_followers(source.progress(), dict.fromkeys(sight.view.present, Report()) | {**sight.reports}):
             self._copy.followed_until = self._clock.steady_s() + rules.REPORT_S
 
+    def _progress(self) -> dict[str, Progress]:
+        return self._source.progress() if self._source else {}
+
+    def _fit(self, sight: Sight, record: ReplicationRecord) -> tuple[str, ...]:
+        named = record.standbys if record.database == self._copy.scope.digest else ()
+        return rules.standbys(named, self._progress(), sight.running, self._given.max_lag, self._end)
+
     def _store_standbys(self, sight: Sight, record: ReplicationRecord) -> bool:
-        digest, spares = self._copy.scope.digest, self._source.progress() if self._source else {}
-        running = [node for node, each in sight.reports.items() if each.health]
-        named = record.standbys if record.database == digest else ()
-        fit = rules.standbys(named, spares, running, self._given.max_lag, self._end)
-        new = record._replace(database=digest, standbys=fit)
+        fit, spares = self._fit(sight, record), self._progress()
+        new = record._replace(database=self._copy.scope.digest, standbys=fit)
         if new == sight.agreed == sight.view.stored and not sight.view.doubtful:
             return False
         self._store(new._replace(serial=record.serial + 1), sight)
-        self._log(
-            f"has stored the spares {', '.join(fit) or '(none)'}: {decision_log.of_spares(spares, running, self._end)}"
-        )
+        seen = decision_log.of_spares(spares, sight.running, self._end)
+        self._log(f"has stored the spares {', '.join(fit) or '(none)'}: {seen}")
         return True
 
     def _store(self, record: ReplicationRecord, sight: Sight) -> None:
@@ -233,10 +284,13 @@ class Keeper(Loop):
             self._spare = self._spare or self._machine.spare(node, addresses)
             self._spare.use(addresses)
             self._spare.entitled = sight.record is not None and self._me in sight.record.entitled
-            # After a new connection, the source no longer knows since when a file is lacking.
-            if self._complete_at is None or not self._spare.lacking:
-                self._complete_at = self._spare.complete_at or self._complete_at
-            self._lag_s = self._complete_at and self._clock.steady_s() - self._complete_at + CALM_S
+            self._note_lag(self._spare)
+
+    def _note_lag(self, spare: Spare) -> None:
+        # After a new connection, the source no longer knows since when a file is lacking.
+        if self._complete_at is None or not spare.lacking:
+            self._complete_at = spare.complete_at or self._complete_at
+        self._lag_s = self._complete_at and self._clock.steady_s() - self._complete_at + CALM_S
 
     def _addresses(self, node: str) -> tuple[tuple[str, int], ...]:
         return tuple((host, self._given.port) for host in self._members.hosts_of(node))
@@ -402,7 +456,8 @@ class Keeper(Loop):
         if self._promoted and not self._failure():
             condition, score = Condition.ENTITLED, NEVER if sight.chosen - {self._me} else PRIMARY_SCORE
         elif spare and sight.reports.get(spare.source, Report()).sending:
-            condition, measured = _following(spare, condition, self._clock), _measured(spare, self._clock).text()
+            question = sight.view.own.get(replication_lag.QUESTION.format(self._given.instance), "")
+            condition, measured = _following(spare, condition, self._clock), self._meter.measure(spare, question).text()
             if condition is Condition.PARTIAL:
                 score = RESERVE_SCORE
         self._decide(
@@ -485,13 +540,6 @@ def _following(spare: Spare, condition: Condition, clock: Clock) -> Condition:
 def _unfetched(taker: Taker | None) -> str:
     errors = taker.errors.copy() if taker and not taker.gets_on else {}
     return f"cannot fetch the later files of {failed_files.with_causes(errors)}" if errors else ""
-
-
-def _measured(spare: Spare, clock: Clock) -> ReplicationLag:
-    now, error = clock.steady_s(), spare.error
-    lag_s, flow_s = (None if each is None else math.ceil(now - each) for each in (spare.complete_at, spare.as_of))
-    problem = printable(tree.cause_of(error)) if error else ""
-    return ReplicationLag(int(clock.epoch_s()), problem=problem, lag_s=lag_s, flow_s=flow_s)
 
 
 def _differences(me: str, record: ReplicationRecord | None, reports: Mapping[str, Report]) -> str:

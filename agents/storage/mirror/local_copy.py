@@ -70,6 +70,8 @@ class LocalCopy:
         self._parts.callback(self.ledger.close)
         self.journal = Journal(scope, self.clock)
         self._parts.callback(self.journal.close)
+        self.ground_watch = mounts.GroundWatch(scope, self.clock)
+        self._parts.callback(self.ground_watch.close)
         self._feed = self._parts.enter_context(self.journal.feed())
         self.notes = self._saved = self.ledger.notes()
         self.lock, self._noting = threading.RLock(), threading.Lock()
@@ -166,7 +168,7 @@ class LocalCopy:
 
     def check_ground(self) -> None:
         """Raise OSError if the folders are no longer those that were compared with the ledger."""
-        if self.unmounted or mounts.ground_of(self.scope) != self._ground:
+        if self.unmounted or self._present_ground() != self._ground:
             self._feed.news.set()
             raise OSError("a folder was replaced or unmounted")
 
@@ -215,6 +217,7 @@ class LocalCopy:
                 self._adopt(point)
 
     def _keep(self) -> None:
+        is_busy = True
         while not self._closed.is_set():
             try:
                 due = self.clock.steady_s() - self._compared > (BLIND_S if self.journal.blind else self.compare_s)
@@ -227,17 +230,21 @@ class LocalCopy:
                 self.problem = ""
             except OSError as error:
                 self.problem = str(error)
-            self._closed.wait(REST_S)
+            if is_busy:
+                self._closed.wait(REST_S)
             if not self._closed.is_set():
-                self._feed.news.wait(LOOK_S)
+                is_busy = self._feed.news.wait(LOOK_S if is_busy else LOOK_S + REST_S)
 
     def _begin_term(self, version: Sequence[int], history: Mapping[str, int]) -> None:
         self.note(**rules.new_term(self.notes, self.scope.digest, version, history))
         self.deleted, self._front = {}, ()
         self.term = secrets.token_hex(6)
 
+    def _present_ground(self) -> mounts.Ground:
+        return self.ground_watch.look(self.journal.drain())
+
     def _find_ground(self) -> None:
-        now_s, ground = self.clock.epoch_s(), mounts.ground_of(self.scope)
+        now_s, ground = self.clock.epoch_s(), self._present_ground()
         if ground != self._ground:
             self.unmounted = mounts.needed(self.scope, self.notes.mounts, self.ledger)
             if self.unmounted:

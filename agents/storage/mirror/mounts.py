@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import re
 import stat
+import threading
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
@@ -18,11 +19,14 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from agents.common.linux import mount_table
+from agents.keeper.clock import Clock
 from agents.storage.mirror import tree
 from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.scope import Scope, is_within, parent_of
 
 VISIT_S: Final = 3600
+POLL_S: Final = 20.0
+"""The mounts are read so often even without a sign of a change, in case that was lost."""
 FSTAB: Final = "/etc/fstab"
 _REMOTE: Final = re.compile(r"nfs|cifs|smb|fuse|autofs|ceph|9p|virtiofs|gfs2|ocfs2")
 
@@ -40,9 +44,29 @@ def mounted() -> dict[str, str]:
     return {each.point: each.kind for each in mount_table.read_all()}
 
 
-def ground_of(scope: Scope) -> Ground:
-    inodes = tuple(_folder_inode(name) for root in scope.roots for name in (parent_of(root), root))
-    return Ground(_points(scope, mount_table.read_all()), inodes)
+class GroundWatch:
+    """Finds the ground for any thread. It reads the mounts only if they can have changed. `readings` counts that."""
+
+    def __init__(self, scope: Scope, clock: Clock) -> None:
+        self.readings = 0
+        self._scope, self._clock = scope, clock
+        self._changes, self._lock = mount_table.Changes(), threading.Lock()
+        self._occasion: object = None
+        self._points: Mapping[str, str] = {}
+
+    def close(self) -> None:
+        self._changes.close()
+
+    def look(self, tick: int) -> Ground:
+        """`tick`: that of the journal. The rename of a folder can move a mount point."""
+        inodes = tuple(_folder_inode(name) for root in self._scope.roots for name in (parent_of(root), root))
+        occasion = inodes, tick, self._clock.steady_s() // POLL_S
+        with self._lock:
+            if self._changes.have_come() or occasion != self._occasion:
+                self._occasion = None  # The sign is used up, even if the reading fails.
+                self._points = _points(self._scope, mount_table.read_all())
+                self._occasion, self.readings = occasion, self.readings + 1
+            return Ground(self._points, inodes)
 
 
 def _folder_inode(name: str) -> int:
@@ -54,7 +78,7 @@ def _folder_inode(name: str) -> int:
 
 @lru_cache(maxsize=1)
 def _points(scope: Scope, mounts: tuple[mount_table.Mount, ...]) -> Mapping[str, str]:
-    """Search the mounts only when they have changed. They are read for each message to a spare."""
+    """Search the mounts only when they have changed. While files change, they are read for each message."""
     return {each.point: f"{each.id} {each.device} {each.root}" for each in mounts if matters(scope, each.point)}
 
 

@@ -33,6 +33,10 @@ class Service:
         self._reloading: threading.Thread | None = None
         self._asked, self._unmanaged = -TRUST_S, False
 
+    @property
+    def has_reload_due(self) -> bool:
+        return self._due is not None
+
     def user(self, edited: bool) -> str:
         """Return why the files of this spare have to be left alone; "" if they need not."""
         if running := self._running():

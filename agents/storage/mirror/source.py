@@ -9,6 +9,9 @@ A connection is a series of rounds:
     spare    the names that it could not place
     source   the names that are gone, the tick that the spare has reached, and what it is still owed
 
+If the spare calls itself idle and nothing has changed, the source answers its wishes with `again`: the end of the last
+round still holds. Releases before 0.6.0 neither say nor read that. The period stays, because it measures the lag.
+
 A file that is being written waits for a later round. A name is deleted or replaced only after its content has arrived
 under its new name.
 """
@@ -135,6 +138,8 @@ class _Session:
         self._moved_open: set[str] = set()
         self._owed = dict(standing.owed)
         self._told_stores: Sequence[str] | None = None
+        self._repeatable: int | None = None
+        """The tick of the last round, if that had nothing to offer, to owe or to hide."""
 
     @property
     def _open_s(self) -> float:
@@ -145,7 +150,8 @@ class _Session:
         self._link.send(term=self._term, position=notes.position[:3], history=notes.history, level=LEVEL)
         request = self._link.receive()
         while True:
-            as_of, tick = self._round(request["wishes"])
+            asked = self._await_news(request["wishes"])
+            as_of, tick = (request.get("idle") and self._repeat(asked)) or self._round(asked)
             request = self._link.receive()
             standing.busy = False
             lacking = frozenset(request.get("lacking", ()))
@@ -160,8 +166,8 @@ class _Session:
                 if news:
                     self._source.wake()
 
-    def _round(self, wishes: list[str]) -> tuple[float, int | None]:
-        """Return the time and the tick that the spare has reached if it has no more wishes."""
+    def _await_news(self, wishes: list[str]) -> float:
+        """Return the time at which the spare has asked."""
         asked = self._copy.clock.steady_s()
         if not all(map(self._scope.has, wishes)):
             raise ValueError("a wish is outside the configured paths")
@@ -170,6 +176,20 @@ class _Session:
             patience_s = GATHER_S if self._source.final and self._deferred else IDLE_S
             if self._feed.news.wait(patience_s + GATHER_S):
                 self._copy.clock.sleep(GATHER_S)
+        return asked
+
+    def _repeat(self, asked: float) -> tuple[float, int | None] | None:
+        """Do the same as `_round` with one message, if that would only repeat the last one. Otherwise return None."""
+        copy, feed, began = self._copy, self._feed, self._copy.clock.steady_s()
+        if self._journal.drain() != self._repeatable or feed.pending or feed.gap or feed.news.is_set():
+            return None
+        if self._journal.blind or began - self._compared > copy.compare_s or self._told_stores != copy.notes.stores:
+            return None
+        self._tell(again=True, waited_s=began - asked)
+        return began, self._repeatable
+
+    def _round(self, asked: float) -> tuple[float, int | None]:
+        """Return the time and the tick that the spare has reached if it has no more wishes."""
         page, began = self._page(), self._copy.clock.steady_s()
         (self._changes, tick), self._deferred, self._moved_open = self._journal.take(self._feed), {}, set()
         found = {name: self._look(name) for name in self._changes}
@@ -202,6 +222,7 @@ class _Session:
             owed_s=max((began - each.since for _, each in owed), default=0),
             **self._news_of_stores(),
         )
+        self._repeatable = None if any((self._changes, page, failed, self._copy.covered)) else reached
         return began, reached
 
     def _note_owed(self) -> None:

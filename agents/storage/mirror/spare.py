@@ -10,6 +10,10 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
+from agents.common.foreign_text import printable
+from agents.common.formats.mirror_attributes import FOLLOWS_S
+from agents.common.formats.replication_lag import ReplicationLag, number_in
+from agents.keeper.clock import Clock
 from agents.storage.mirror import embedded_databases, external_links, file_writer, local_edits, rules, trash, tree
 from agents.storage.mirror.failed_files import MAX_LACKING, REST, Failures
 from agents.storage.mirror.fetching import NO_ROOM, Fetcher
@@ -132,6 +136,40 @@ class Spare:
                 session.round()
 
 
+class LagMeter:
+    """Measures the lag of a spare, and answers the question whether it has the files of this moment.
+
+    A resting keeper does not repeat its measurement each second. So a planned move asks it, with a number in an
+    attribute. The measurement has that number as soon as the spare has all that the source had closed by then.
+    """
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._question = self._answer = 0
+        self._asked_s = -math.inf
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether somebody waits for an answer, so that the next round should follow soon."""
+        return self._answer != self._question and self._clock.steady_s() < self._asked_s + FOLLOWS_S
+
+    def measure(self, spare: Spare, question: str) -> ReplicationLag:
+        """`question`: the value of the attribute."""
+        if (number := number_in(question)) != self._question:
+            self._question, self._asked_s = number, self._clock.steady_s()
+        if spare.as_of is not None and spare.as_of >= self._asked_s:
+            self._answer = self._question
+        lag_s, flow_s = self.lags_s(spare)
+        problem = printable(tree.cause_of(error)) if (error := spare.error) else ""
+        at_s = int(self._clock.epoch_s())
+        return ReplicationLag(at_s, problem=problem, lag_s=lag_s, flow_s=flow_s, answer=self._answer)
+
+    def lags_s(self, spare: Spare) -> list[int | None]:
+        """Return `lag_s` and `flow_s` of a measurement."""
+        times, now = (spare.complete_at, spare.as_of), self._clock.steady_s()
+        return [None if each is None else max(1, math.ceil(now - each)) for each in times]
+
+
 class _Session:
     def __init__(self, spare: Spare, link: Link, hello: dict[str, Any]) -> None:
         self._spare, self._link, self._copy, self._scope = spare, link, spare.copy, spare.copy.scope
@@ -151,15 +189,27 @@ class _Session:
         self._outward: dict[str, str] = {}
         self._kept: set[str] | None = None
         self._cramped: trash.NoRoom | None = None
+        self._end: dict[str, Any] = {}
+        """The last message of the last whole round."""
 
     def round(self) -> None:
         spare, began = self._spare, self._copy.clock.steady_s()
         self._wishes |= spare.failures.due(began) - self._asked
         lacking = [*spare.lacking, *spare.withheld_roots]
-        self._link.send(wishes=sorted(self._wishes), reached=self._reached, lacking=lacking)
+        idle = self._reached and not (self._wishes or lacking or spare.withheld)
+        self._link.send(wishes=sorted(self._wishes), reached=self._reached, lacking=lacking, idle=idle)
         self._asked, self._wishes = self._asked | self._wishes, set()
         offer = self._link.receive()
         spare.check_unused()
+        if "again" in offer:
+            self._end["waited_s"] = offer["waited_s"]
+        else:
+            self._end = self._work(offer, began)
+        self._conclude(self._end, began)
+
+    def _work(self, offer: dict[str, Any], began: float) -> dict[str, Any]:
+        """Carry out a round from its offer on. Return its last message."""
+        spare = self._spare
         placer, since = Placer(self._copy, self._term, self._history, spare.failures.files), spare.as_of or began
         entries = self._take(offer, placer, min(since, spare.owed_since))
         self._link.send(fetch=[], failed=list(spare.failures.files))
@@ -175,7 +225,7 @@ class _Session:
         if "stores" in end:
             self._copy.note(stores=list(filter(self._scope.has, end["stores"])))
         spare.owed_since = began + end["waited_s"] - end["owed_s"] if end.get("owed_s") else math.inf
-        self._conclude(end, began)
+        return end
 
     def _take(self, offer: dict[str, Any], placer: Placer, since: float) -> list[Entry]:
         """Get what the source offers, and return its entries."""

@@ -80,7 +80,7 @@ def _losses(target: Target) -> tuple[str, ...]:
     for each in (each for each in replication.read(state, target.call("status")) if each.primary):
         crash = f"{each.resource}: if {each.primary} crashes now, {each.node}"
         if each.lag_s is not None:
-            found.append(f"{crash} can lack the files of the last {each.lag_s} s.")
+            found.append(f"{crash} can lack the files of the last {each.lag_s} s{each.lag_age}.")
         if difference := folders.difference(each.instance, state.nodes_by_name[each.node.lower()]):
             found.append(f"{crash} {difference}.")
     return tuple(found)

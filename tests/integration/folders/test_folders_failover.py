@@ -90,6 +90,17 @@ def test_a_keeper_that_hangs_at_its_promotion_is_replaced() -> None:
         assert "fail-count" not in shop.sh("n2", "cibadmin -Q")
 
 
+def test_resting_keepers_answer_a_planned_move_and_send_a_new_file() -> None:
+    rests = "crm status | tr -s '\\n ' ' ' | grep 'lag: up to 1 s, measured'"
+    with site(2) as shop:
+        shop.until("n1", rests)
+        shop.sh("n1", "crm resource switchover shop --timeout 300")
+        assert shop.place("shop") == "n2"
+        shop.until("n1", rests)
+        shop.sh("n2", "echo new > /srv/shop/upload")
+        shop.until("n1", "grep new /srv/shop/upload")
+
+
 def test_a_busy_store_moves_as_planned_but_its_old_copy_does_not_serve() -> None:
     with site(2, "/usr/bin/python3 /srv/store.py") as shop:
         shop.sh("n1", "crm --force -w resource param shop-files set max_lag 10")

@@ -14,6 +14,7 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Final
 
 from agents.common.formats import replication_lag
+from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.data_loss import replicated
@@ -71,19 +72,40 @@ def _unconfirmed(target: Target, spares: Collection[tuple[Copies, list[Node]]]) 
     A connection that has just stalled still counts as following. The service would stop, and wait for it in vain.
     """
     asked: dict[tuple[str, str], int] = {}
+    questions: dict[tuple[str, str], int | None] = {}
+
+    def has_confirmed(place: tuple[str, str], last: replication_lag.ReplicationLag) -> bool:
+        if last.answer is not None:
+            try:
+                question = questions[place] = questions[place] if place in questions else _ask(target, *place)
+            except ApiError:
+                return False
+            if question is not None:
+                return last.answer >= question
+        # Before 0.6.0, a keeper measures each second. A file that stays open is sent when the service has stopped.
+        lag_s = last.lag_s if last.flow_s is None else last.flow_s
+        # Both times are from the spare's clock.
+        return lag_s is not None and last.at_s - lag_s >= asked.setdefault(place, last.at_s)
 
     def silent() -> str:
         measured, texts = target.call("status").get("measurements", {}), []
         for data, node in ((data, node.name) for data, nodes in spares for node in nodes):
             last = replication_lag.parse(measured.get(data.name, {}).get(node, ""))
-            # A file that stays open is sent when the service has stopped.
-            lag_s = last and (last.lag_s if last.flow_s is None else last.flow_s)
-            # Both times are from the spare's clock.
-            if not last or lag_s is None or last.at_s - lag_s < asked.setdefault((data.name, node), last.at_s):
+            if not last or not has_confirmed((data.name, node), last):
                 texts.append(f"{data.clone.id}: {node} has not confirmed the latest files.")
         return " ".join(texts)
 
     return wait(silent, records.MAX_DELAY_S + 2) if spares and not isinstance(target, DocumentTarget) else ""
+
+
+def _ask(target: Target, resource: str, node: str) -> int | None:
+    """Ask a keeper of folders to measure. Return the number of the question; None if its daemon is too old for that."""
+    try:
+        return int(target.call("replication.measure", resource=resource, node=node)["question"])
+    except ApiError as error:
+        if error.code != errors.NOT_FOUND:
+            raise
+        return None
 
 
 def on_node(target: Target, node: str, clone: str | None = None) -> str:

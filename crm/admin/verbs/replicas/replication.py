@@ -17,6 +17,8 @@ from crm.policy.replicas.records import DRBD, MAX_DELAY_S, MEASURED, Progress
 
 __all__ = ["MAX_DELAY_S", "MEASURED", "Progress", "Standby", "read", "size_text"]
 
+FRESH_S: Final = 2
+"""An older lag of folders is shown with its age. A resting keeper seldom repeats a lag that stays the same."""
 _UNITS: Final = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
 
 
@@ -45,10 +47,15 @@ class Standby:
         return bool(self.primary) and not self.progress.is_safe
 
     @property
+    def lag_age(self) -> str:
+        """The words that follow `lag_s` in a sentence; none while it is fresh."""
+        return f", measured {self.age_s} s ago" if (self.age_s or 0) > FRESH_S else ""
+
+    @property
     def in_full(self) -> str:
         """The text with the numbers of the last measurement."""
         if self.lag_s is not None:
-            return f"{self.text} (lag: up to {self.lag_s} s)"
+            return f"{self.text} (lag: up to {self.lag_s} s{self.lag_age})"
         if self.lag_bytes is None:
             return self.text
         return f"{self.text} (lacked {size_text(self.lag_bytes)} {self.age_s} s ago)"

@@ -7,9 +7,13 @@ from test_old_data import Paper
 
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import ReplicationRecord
+from agents.common.ipc import errors
+from agents.common.ipc.errors import ApiError
 from crm.admin.commands.costs import Refused
 from crm.admin.commands.nodes import Standby
 from crm.admin.commands.switchover import Switchover
+from crm.admin.verbs.documents import DocumentTarget
+from crm.admin.verbs.replicas import catching_up, replication
 from crm.health.alerts.selection import picture_of
 from crm.health.status.read import read
 from crm.policy.replicas.records import FOLDERS
@@ -79,3 +83,35 @@ def test_copies_that_wait_show_their_differences() -> None:
 def test_a_restored_record_is_told_as_a_doubt() -> None:
     restored = mirror(("-INFINITY",) * 2, ("uninformed",) * 2, f"{RECORD} restored=true")
     assert "was the last primary" not in restored.findings()["replica-behind"]
+
+
+def leave_n1(target: DocumentTarget) -> None:
+    target.call("attribute.update", node="n1", name="standby", value="on", lifetime="forever")
+
+
+@pytest.mark.parametrize(
+    ("answer", "refusal", "moves"),
+    [(8, None, True), (7, None, False), (8, errors.TIMEOUT, False), (7, errors.NOT_FOUND, True)],
+    ids=["answered", "an earlier question", "not asked", "an older daemon"],
+)
+def test_a_planned_move_asks_a_keeper_that_may_rest(
+    monkeypatch: pytest.MonkeyPatch, answer: int, refusal: str | None, moves: bool
+) -> None:
+    paper, real = mirror(("1001", "1000"), ("entitled", "entitled")), Flowing.call
+
+    def call(self: Flowing, method: str, /, **params: object) -> object:
+        if method == "status":
+            return {"measurements": {"data": {"n2": ReplicationLag(1000, lag_s=0, answer=answer).text()}}}
+        if method == "replication.measure" and refusal:
+            raise ApiError(refusal, "refused")
+        return {"question": 8} if method == "replication.measure" else real(self, method, **params)
+
+    monkeypatch.setattr(Flowing, "call", call)
+    monkeypatch.setattr(catching_up, "wait", lambda obstacle, *_: obstacle())
+    assert catching_up.before(paper, leave_n1) == ("" if moves else "datas: n2 has not confirmed the latest files.")
+
+
+@pytest.mark.parametrize(("age_s", "shown"), [(1, "up to 1 s"), (15, "up to 1 s, measured 15 s ago")])
+def test_a_lag_that_is_not_fresh_has_its_age(age_s: int, shown: str) -> None:
+    standby = replication.Standby("datas", "data", "n2", "n1", replication.Progress.FOLLOWS, "follows", None, age_s, 1)
+    assert standby.in_full == f"follows (lag: {shown})"
