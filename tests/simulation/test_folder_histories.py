@@ -1,5 +1,6 @@
 """The real keeper of folders keeps its promises in seeded histories of three nodes, which find planted faults."""
 
+import math
 from collections import Counter
 
 import pytest
@@ -102,6 +103,8 @@ def always(*_):
 
 
 def source_without_spares(keeper, sight, real=Keeper._quiet_role):  # noqa: SLF001
+    # Otherwise the source notes that no spare follows it, and that ends the rest, too.
+    keeper._copy.followed_until = math.inf  # noqa: SLF001
     return bool(keeper._source) or real(keeper, sight)  # noqa: SLF001
 
 
@@ -110,9 +113,9 @@ def at_once(meter, spare, question, real=LagMeter.measure):
 
 
 PLANTED_IN_RESTS = {
-    "a resting spare overlooks a silent source": (3, "notice", (MirrorLookout, "is_unchanged", always)),
+    "a resting spare overlooks a silent source": (1, "notice", (MirrorLookout, "is_unchanged", always)),
     "a resting keeper overlooks a new file": (0, "waking", (MirrorLookout, "is_unchanged", always)),
-    "a resting source overlooks a silent spare": (0, "notice", (Keeper, "_quiet_role", source_without_spares)),
+    "a resting source overlooks a silent spare": (5, "notice", (Keeper, "_quiet_role", source_without_spares)),
     "a rest counts as a time in which no spare follows": (0, "patience", (Keeper, "_goes_on", always)),
     "a question is answered before the files are there": (1, "answer", (LagMeter, "measure", at_once)),
     "a keeper never rests": (0, "resting", (Keeper, "_quiet_state", lambda _: None)),
