@@ -35,6 +35,7 @@ _PLAIN: Final = frozenset(
     (
         *("ip", "addresses", "nic", "cidr_netmask", "iflabel", "broadcast", "preferred_lft", "check_conflict"),
         *("announce_count", "announce_interval_ms", "refresh_count"),
+        "crm_feature_set",  # The cluster gives it to each operation.
     )
 )
 """The parameters with which a monitor only looks at addresses."""

@@ -111,3 +111,8 @@ def test_the_check_of_a_spare_needs_no_program_until_the_address_appears(monitor
 def test_a_probe_always_runs_the_agent(monitor):
     answers = monitor(*ONE, "true", "true", ADD, "true", interval_ms=0)
     assert answers == [(ABSENT, True), (ABSENT, True), (OK, True), (OK, True)]
+
+
+def test_the_feature_set_that_a_cluster_adds_to_the_parameters_starts_no_program(monitor):
+    parameters = {**ONE[1], "crm_feature_set": "3.19.0"}
+    assert monitor(ONE[0], parameters, ADD, "true") == [(OK, True), (OK, False)]
