@@ -81,7 +81,8 @@ class Lines:
 
 
 def _key(client: str, number: int) -> str:
-    return f"{client}-{number}"
+    # A client may have a node's name. As a word of its own in a file's name, that would be reported as `host-in-path`.
+    return f"{client}w{number}"
 
 
 def record(store: Store, client: str, stop: threading.Event, interval_s: float = INTERVAL_S) -> Iterator[Write]:

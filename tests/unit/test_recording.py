@@ -19,7 +19,7 @@ def written(file: Path) -> str:
 
 
 def test_only_an_acknowledged_write_can_be_lost() -> None:
-    assert [write.key for write in recording.lost(row("a", "x.x."), ["a-0", "a-3"])] == ["a-2"]
+    assert [write.key for write in recording.lost(row("a", "x.x."), ["aw0", "aw3"])] == ["aw2"]
 
 
 def test_a_switch_there_and_back_has_no_rivals() -> None:

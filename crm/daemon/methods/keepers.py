@@ -18,7 +18,7 @@ from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.cib import answer_to
 from crm.daemon.node.overview import group_membership
 
-COMPARE_S: Final = 0.1
+COMPARE_S: Final = 0.05
 """The least time between two comparisons for a resting keeper. A busy cluster has many events that are not for it."""
 RULES_S: Final = 5.0
 """Time between two comparisons if a rule about the time could begin or end a maintenance."""
@@ -42,17 +42,12 @@ class KeeperMethods(NodeMethods):
         maintenance = call.boolean("maintenance")
         # Any other change of the maintenance is one of the configuration, and so changes the stamp.
         has_dates = node.cib.document.find("configuration//date_expression") is not None
-
-        def is_outdated() -> bool:
-            return self._view(resource)["stamp"] != stamp or (has_dates and self._holds(resource) != maintenance)
-
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(RULES_S if has_dates else None), node.changed:
-                    if not is_outdated():
-                        await node.changed.wait()
-            if is_outdated():
-                return {}
+                    if self._view(resource)["stamp"] != stamp or (has_dates and self._holds(resource) != maintenance):
+                        return {}
+                    await node.changed.wait()
             await asyncio.sleep(COMPARE_S)
 
     def _holds(self, resource: str) -> bool:
