@@ -11,7 +11,7 @@ import shlex
 import shutil
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +19,7 @@ from agents.checks.check import Result, stamps
 from agents.checks.config_test import Test
 from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.checks.settings import Settings
+from agents.common.foreign_text import command_line
 from agents.databases.setup import redis_log
 from agents.databases.setup.job import Found, Job
 from agents.databases.setup.server import ENABLED_UNITS, Server, reach, started_at_boot
@@ -29,6 +30,7 @@ _CONFIGS: Final = ("{0}/{0}.conf", "{0}.conf", "{0}/default.conf")
 """Debian and RHEL, RHEL 8, and SUSE."""
 _ERROR: Final = re.compile(r"(\(error\) )?[A-Z]{3,} .*")
 """Before version 6.2, the client has no exit code for an error."""
+_DAY_S: Final = 86_400
 MAX_INCLUDES: Final = 8
 """Depth of files that include each other."""
 _PLAIN: Final = re.compile(r"""[^\s"'\\]*""")
@@ -148,6 +150,24 @@ def _wrong_settings(own: Mapping[str, str], file: Path) -> Iterator[str]:
         yield Cause(f"{file} enables Redis Cluster, which has a failover of its own", "cluster-enabled")
 
 
+def has_expired(user: str) -> bool:
+    """Whether `su`, with which the agent starts the server, refuses this account.
+
+    Debian 14's package of Valkey makes its account with `u!` of sysusers.d(5), which lets it expire in 1970.
+    """
+    with suppress(FileNotFoundError, PermissionError):
+        for line in (ETC / "shadow").read_text(encoding="utf-8", errors="replace").splitlines():
+            match line.split(":"):
+                case [name, _, _, _, _, _, _, last_day, _] if name == user and last_day.isdecimal():
+                    return int(last_day) * _DAY_S <= time.time()
+    return False
+
+
+def _renewal(user: str) -> tuple[str, ...]:
+    """Return the command that ends the expiry. The password stays locked, and the shell stays nologin."""
+    return ("chage", "--expiredate", "-1", user)
+
+
 def processes(parameters: Mapping[str, str]) -> list[int]:
     folder = settings(Path(parameters.get("config") or _theirs())).get("dir", "")
     return Server(("redis-server", "valkey-server"), "", Path(folder), "", ()).processes() if folder else []
@@ -160,11 +180,14 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     own = settings(file := Path(parameters.get("config") or _theirs()))
     found = [HostProblem(Unmet.BAD_SETTING, text) for text in _wrong_settings(own, file)]
     found += started_at_boot(*_server().units) if file == _ours() else ()
+    if has_expired(user := parameters.get("user", "redis")):
+        cause = f"the agent cannot start the server, because the account {user} has expired"
+        found.append(HostProblem(Unmet.HOST_UNFIT, cause, "remove the date", command_line(_renewal(user)), item=user))
     return Result(
         found,
         {"the version": _version(programs[0]), "the port": own.get("port", "6379")},
         folders=[own["dir"]] if own.get("dir", "").startswith("/") else (),
-        stamps=stamps(ENABLED_UNITS, file, _theirs(), *map(shutil.which, programs)),
+        stamps=stamps(ENABLED_UNITS, ETC / "shadow", file, _theirs(), *map(shutil.which, programs)),
     )
 
 
@@ -238,6 +261,8 @@ def finish(job: Job) -> None:
 def _configure(server: Server, password: str) -> None:
     folder = shlex.quote(str(server.folder))
     addresses = "* -::*" if tuple(map(int, _version().split("."))) >= (6, 2) else "0.0.0.0"
+    if has_expired(server.user):
+        run(*_renewal(server.user))
     _ours().parent.mkdir(exist_ok=True)
     server.write(
         _ours(),

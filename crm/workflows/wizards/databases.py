@@ -67,7 +67,8 @@ UNTOLD: Final = {"redis": {"config": "/etc/redis/vigil.conf"}}
 STEPS: Final = {
     "postgresql": "Each server listens on all its addresses. Clients in the network of {ip} can log in by password.",
     "mariadb": "Each server gets the option file zz-vigil.cnf and two accounts, and listens on all its addresses.",
-    "redis": "Each server gets the file vigil.conf, and listens on all its addresses. Clients need a password: "
+    "redis": "Each server gets the file vigil.conf, and listens on all its addresses. "
+    "If its system account has expired, that date is removed. Clients need a password: "
     "that of requirepass, or a new one. To see it:  crm resource secret {id}-delay show password",
 }
 """What the preparation changes on the servers."""
