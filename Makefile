@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist deb clean
+.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist test-systems deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -38,7 +38,7 @@ test-changed: setup ## the whole suites of the folders that differ from BASE=COM
 	done; exit $$failed
 
 test-all: ## all tests; run them before a release
-	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13 test-dist; do \
+	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13 test-dist test-systems; do \
 		.ci/timed $(MAKE) --no-print-directory --keep-going $$step || failed=1; \
 	done; exit $$failed
 
@@ -174,7 +174,10 @@ dist: ## the self-contained packages; ARCH=amd64 and FORMATS=deb choose among th
 
 test-dist: setup ## the self-contained packages on Debian 11, 12 and 13, and under QEMU
 	for release in 11 12 13; do .ci/debian-root $$release || exit; done
-	$(PYTEST) -q tests/portable
+	$(PYTEST) -q --suite dist tests/portable
+
+test-systems: setup ## the tutorial on nodes like Ubuntu's, and on nodes like RHEL's with SELinux
+	ARCH=amd64 FORMATS="deb rpm" $(PYTEST) -q --suite systems tests/portable
 
 deb: setup ## the packages for the Python of this system
 	install/deb/build

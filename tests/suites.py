@@ -29,6 +29,7 @@ SUITES: dict[str, tuple[str, ...]] = {
     "units": ("unit/",),
     "storage": ("storage/",),
     "debian-13": ("debian_13/",),
+    "systems": ("portable/test_like_",),
     "dist": ("portable/",),
 }
 """A test belongs to the first suite that has it. `make test-NAME` runs a suite."""
@@ -68,8 +69,8 @@ _ROWS = {
     "providers labs": "agents/network/names agents/network/probe_port.py crm/workflows/protect/access",
     "recipes": "agents/network crm/health/metrics",
     "labs recipes packages": "crm/workflows/migration",
-    "packages debian-13 dist": "install crm/shell/installation pyproject.toml setup.py constraints.txt",
-    "packages storage debian-13 dist": "install/system",
+    "packages debian-13 dist systems": "install crm/shell/installation pyproject.toml setup.py constraints.txt",
+    "packages storage debian-13 dist systems": "install/system",
     "": ". .ci .github benchmarks docs",
 }
 FOLDERS = {folder: tuple(names.split()) for names, folders in _ROWS.items() for folder in folders.split()}

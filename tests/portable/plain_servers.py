@@ -5,14 +5,15 @@ from __future__ import annotations
 import shutil
 import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from fence_endpoints import HERE, SYSTEM_PYTHON, Plugs, process
+from fence_endpoints import Plugs
 from systemd_lan import ROUTER, Router, Server, lan
 from test_pacemakers_place import PLAIN_SHELL, typed
+from test_packages import switched_plugs
 
 ROOTS = {release: Path(f"/var/cache/vigil/plain-{release}") for release in (11, 12, 13)}
 MARKS = [pytest.mark.needs("systemd", "rpmbuild", *map(str, ROOTS.values())), pytest.mark.timeout(3600)]
@@ -137,11 +138,9 @@ class Pair:
 
 
 @contextmanager
-def pair(folder: Path, release: int) -> Iterator[Pair]:
-    with lan(folder, ADDRESSES, ROOTS[release], lasting=True) as (servers, router), ExitStack() as stack:
-        plugs = Plugs(folder / "plugs", *PLUGS)
-        for name, address in PLUGS.items():
-            router.run("ip", "addr", "add", f"{address}/24", "dev", "lan")
-            plug = [SYSTEM_PYTHON, str(HERE / "plug.py"), "tasmota", "80", str(plugs.folder / name), address]
-            stack.enter_context(process(router.command(*plug), folder / f"{name}.log", "ready"))
+def pair(folder: Path, system: Path) -> Iterator[Pair]:
+    with (
+        lan(folder, ADDRESSES, system, lasting=True) as (servers, router),
+        switched_plugs(router, folder / "plugs") as plugs,
+    ):
         yield Pair(servers["alpha"], servers["beta"], router, plugs)

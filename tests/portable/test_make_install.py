@@ -51,12 +51,12 @@ def clone(server: Server) -> None:
     for name in filter(lambda each: Path(each).exists(), OF_THE_HOST):
         subprocess.run(["cp", "-r", "--parents", name, server.path("/")], check=True)
     apt(server, "install sudo make git ca-certificates passwd")
+    typed(server, "update-ca-certificates")  # The package may have been there before.
     server.write("/etc/sudoers.d/carol", "carol ALL=NOPASSWD: ALL\n", 0o440)
     with tempfile.TemporaryDirectory() as folder:
         subprocess.run(["git", "clone", "--quiet", "--depth=1", ROOT.as_uri(), folder], check=True)
         shutil.copytree(folder, server.path(CLONE), symlinks=True)
     typed(server, f"useradd carol; chown -R carol: {Path(CLONE).parent}")
-    assert shell(server, "command -v gcc || command -v python3").stdout == ""
 
 
 def as_carol(line: str) -> str:
@@ -65,28 +65,34 @@ def as_carol(line: str) -> str:
 
 @pytest.mark.parametrize("release", [12, 13])
 def test_a_fresh_clone_leads_to_the_web_page_of_the_tutorial(release: int, tmp_path: Path) -> None:
-    application, install, on_beta = written(1)
-    assert f"sudo {install}" == ON_FIRST and on_beta.startswith(ON_SECOND.removeprefix("sudo "))
     with lan(tmp_path, ADDRESSES, ROOTS[release], lasting=True) as (servers, router):
         alpha, beta = servers["alpha"], servers["beta"]
         prepare(alpha)
         clone(alpha)
-        assert "sudo make install" in shell(alpha, as_carol(install)).stderr
-        online(alpha, application)
-        said = online(alpha, as_carol(ON_FIRST))
-        assert ON_SECOND.removeprefix("sudo ") in said
-        assert typed(alpha, f"find {CLONE} ! -user carol") == ""
-        assert typed(alpha, as_carol("git status --short --ignored")) == "!! dist/\n"
-        typed(alpha, f"cd {CLONE}/dist; sha256sum --check SHA256SUMS")
-
-        (package,) = re.findall(r"Copy (\S+)", said)
-        shutil.copy(alpha.path(f"{CLONE}/{package}"), beta.path("/root"))
-        prepare(beta)
-        online(beta, on_beta)
-        alpha.type(written(2)[0])
-        assert let_join(alpha, beta).returncode == 0
-        alpha.wait(lambda: alpha.online() == beta.online() == set(ADDRESSES), "a node is missing", LIMIT_S)
+        assert shell(alpha, "command -v gcc || command -v python3").stdout == ""
+        install_and_join(alpha, beta)
         protect_and_cut_the_power(alpha, beta, router, tmp_path)
+
+
+def install_and_join(alpha: Server, beta: Server) -> None:
+    """Follow the steps 1 and 2 of the tutorial. alpha has the clone."""
+    application, install, on_beta = written(1)
+    assert f"sudo {install}" == ON_FIRST and on_beta.startswith(ON_SECOND.removeprefix("sudo "))
+    assert "sudo make install" in shell(alpha, as_carol(install)).stderr
+    online(alpha, application)
+    said = online(alpha, as_carol(ON_FIRST))
+    assert ON_SECOND.removeprefix("sudo ") in said
+    assert typed(alpha, f"find {CLONE} ! -user carol") == ""
+    assert typed(alpha, as_carol("git status --short --ignored")) == "!! dist/\n"
+    typed(alpha, f"cd {CLONE}/dist; sha256sum --check SHA256SUMS")
+
+    (package,) = re.findall(r"Copy (\S+)", said)
+    shutil.copy(alpha.path(f"{CLONE}/{package}"), beta.path("/root"))
+    prepare(beta)
+    online(beta, on_beta)
+    alpha.type(written(2)[0])
+    assert let_join(alpha, beta).returncode == 0
+    alpha.wait(lambda: alpha.online() == beta.online() == set(ADDRESSES), "a node is missing", LIMIT_S)
 
 
 def test_dnf_and_zypper_install_the_rpm_and_install_it_again(tmp_path: Path) -> None:

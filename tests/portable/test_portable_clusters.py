@@ -45,7 +45,7 @@ for package in map(importlib.import_module, ("agents", "crm", "fencing", "messag
 
 @pytest.mark.parametrize("release", ROOTS)
 def test_the_same_package_fails_over_without_a_python(release: int, dist: Path, tmp_path: Path) -> None:
-    with pair(tmp_path, release) as both:
+    with pair(tmp_path, ROOTS[release]) as both:
         for server in (both.alpha, both.beta):
             give(server, dist, "vigil_*_amd64.deb", "vigil.deb")
             apt(server, "install ./vigil.deb")
@@ -62,7 +62,7 @@ def test_the_same_package_fails_over_without_a_python(release: int, dist: Path, 
 
 
 def test_the_oldest_system_loads_every_module_and_mirrors_a_folder(dist: Path, tmp_path: Path) -> None:
-    with pair(tmp_path, min(ROOTS)) as both:
+    with pair(tmp_path, ROOTS[min(ROOTS)]) as both:
         for server in (both.alpha, both.beta):
             give(server, dist, "vigil_*_amd64.deb", "vigil.deb")
             apt(server, "install ./vigil.deb rsync")
@@ -79,7 +79,7 @@ def test_the_oldest_system_loads_every_module_and_mirrors_a_folder(dist: Path, t
 
 
 def test_the_earlier_package_is_upgraded_and_then_debian(dist: Path, earlier: Path, tmp_path: Path) -> None:
-    with pair(tmp_path, 12) as both:
+    with pair(tmp_path, ROOTS[12]) as both:
         alpha, beta = both.alpha, both.beta
         for server in (alpha, beta):
             give(server, earlier, "vigil_*.deb", "earlier.deb")
@@ -116,7 +116,7 @@ def test_an_arm64_node_takes_over_from_an_amd64_node(dist: Path, tmp_path: Path)
     """QEMU runs Vigil's programs. The kernel, systemd and the shell are those of amd64."""
     wanted = ("qemu-user-static", *(f"{name}-arm64-cross" for name in ("libc6", "libgcc-s1", "libstdc++6")))
     subprocess.run(["apt-get", "-qq", "download", *wanted], cwd=tmp_path, check=True)
-    with pair(tmp_path, 12) as both:
+    with pair(tmp_path, ROOTS[12]) as both:
         alpha, beta = both.alpha, both.beta
         for name in wanted:
             give(beta, tmp_path, f"{name}_*.deb", "part.deb")

@@ -46,7 +46,7 @@ KERNEL_OPTIONS = (
     " init_on_alloc=0 tsc=reliable"
 )
 USER_MODE_OPTIONS = (
-    "mem=1280M seccomp=on root=/dev/ubda rw init=/usr/sbin/rig-user-mode con=null con0=null,fd:1 quiet selinux=0"
+    "mem=1280M seccomp=on root=/dev/ubda rw init=/usr/sbin/rig-user-mode con=null con0=null,fd:1 quiet"
     " init_on_alloc=0 systemd.show_status=0"
 )
 LOADER = "ld-linux-x86-64.so.2"
@@ -165,8 +165,10 @@ class Rig:
             call("cp", "--sparse=always", self.image / "root.img", disk)
         return disk
 
-    def _security(self) -> str:
-        return "lsm=apparmor" if self.apparmor.exists() else "audit=0 apparmor=0"
+    def identity(self, node: str) -> str:
+        """Return the kernel's options for the machine's name and its security module."""
+        security = "lsm=apparmor" if self.apparmor.exists() else "audit=0 apparmor=0"
+        return f"systemd.hostname={node} selinux=0 {security}"
 
     def _start_user_mode(self, node: str) -> None:
         at, files = self.folder / node, self.user_mode.resolve()
@@ -187,8 +189,8 @@ class Rig:
                     *("sh", "-c", f'echo $$ > {at}.pid && exec "$@"', "-"),
                     *("unshare", "--mount", "--pid", "--fork", "--kill-child", "setsid", "sh", "-c", with_loader, "-"),
                     *(files / "usr/bin/linux.uml", *USER_MODE_OPTIONS.split(), f"hostfs={files}/guest/lib/modules"),
-                    *(f"uml_dir={self.folder}", f"umid={node}.pid.d", f"systemd.hostname={node}"),
-                    *(*self._security().split(), *disks, *shared, *cards),
+                    *(f"uml_dir={self.folder}", f"umid={node}.pid.d"),
+                    *(*self.identity(node).split(), *disks, *shared, *cards),
                 ],
                 env=os.environ | {"TMPDIR": "/dev/shm"},
                 stdin=subprocess.DEVNULL,
@@ -212,7 +214,7 @@ class Rig:
             *("-daemonize", "-D", f"{at}.log", "-pidfile", f"{at}.pid", "-monitor", f"unix:{at}.monitor,server,nowait"),
             *("-chardev", f"file,id=console,path={at}.console,append=on", "-serial", "chardev:console"),
             *("-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd"),
-            *("-append", f"systemd.hostname={node} {KERNEL_OPTIONS} {self._security()} tsc_early_khz={_tsc_khz()}"),
+            *("-append", f"{KERNEL_OPTIONS} {self.identity(node)} tsc_early_khz={_tsc_khz()}"),
             *("-device", "i6300esb", *devices, *options),
         )
 

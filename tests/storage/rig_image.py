@@ -26,7 +26,7 @@ def call(*command: str | Path, **environment: str) -> str:
 
 
 def unpacked(name: str) -> Path:
-    """Return the folder that the script "debian" or "user-mode" has filled. A change of the script gives a new one."""
+    """Return the folder that a script of image/ has filled. A change of the script gives a new one."""
     script = SCRIPTS / name
     folder, unfinished = CACHE / hashlib.sha256(script.read_bytes()).hexdigest()[:12], CACHE / "unfinished"
     CACHE.mkdir(parents=True, exist_ok=True)

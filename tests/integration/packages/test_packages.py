@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -275,26 +275,39 @@ def test_the_web_page_of_the_guide_survives_a_power_cut(
     protect_and_cut_the_power(servers["alpha"], servers["beta"], network[1], tmp_path)
 
 
-def protect_and_cut_the_power(alpha: Server, beta: Server, router: Router, tmp_path: Path) -> None:
+@contextmanager
+def switched_plugs(router: Router, folder: Path) -> Iterator[Plugs]:
+    """Run a mock of each server's plug. They only record what they are told."""
+    plugs = Plugs(folder, *PLUGS)
+    with ExitStack() as stack:
+        for name, address in PLUGS.items():
+            router.run("ip", "addr", "replace", f"{address}/24", "dev", "lan")
+            plug = [SYSTEM_PYTHON, str(HERE / "plug.py"), "tasmota", "80", str(folder / name), address]
+            stack.enter_context(process(router.command(*plug), folder / f".{name}.log", "ready"))
+        yield plugs
+
+
+def boot_beta(beta: Server, router: Router) -> None:
+    beta.boot()
+    router.connect(beta, "beta", ADDRESSES["beta"])
+    beta.type("systemctl start nginx vigild")  # These machines boot only to basic.target.
+
+
+def protect_and_cut_the_power(
+    alpha: Server, beta: Server, router: Router, tmp_path: Path, boot: Callable[[Server, Router], None] = boot_beta
+) -> None:
     """Follow the steps 3 to 5, and expect the web page after each of the last two."""
-    plugs = Plugs(tmp_path / "plugs", *PLUGS)
 
     def power_of_beta(state: str, command: Future[str]) -> None:
         SystemdMachine.wait(lambda: plugs.journal[-1:] == [f"{state} beta"] or command.done(), f"not {state}")
         assert plugs["beta"] == state, command.result()
 
-    with ExitStack() as stack, ThreadPoolExecutor(1) as person:
-        for name, address in PLUGS.items():
-            router.run("ip", "addr", "add", f"{address}/24", "dev", "lan")
-            plug = [SYSTEM_PYTHON, str(HERE / "plug.py"), "tasmota", "80", str(plugs.folder / name), address]
-            stack.enter_context(process(router.command(*plug), tmp_path / f"{name}.log", "ready"))
+    with switched_plugs(router, tmp_path / "plugs") as plugs, ThreadPoolExecutor(1) as person:
         setup = person.submit(alpha.type_and_agree, *told(3))
         power_of_beta("off", setup)
         beta.cut_power()
         power_of_beta("on", setup)
-        beta.boot()
-        router.connect(beta, "beta", ADDRESSES["beta"])
-        beta.type("systemctl start nginx vigild")  # These machines boot only to basic.target.
+        boot(beta, router)
         setup.result()
 
         pid = beta.type("systemctl show -P MainPID nginx")
