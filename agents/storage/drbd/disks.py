@@ -10,6 +10,7 @@ import errno
 import fcntl
 import os
 import re
+import shutil
 import stat
 import struct
 import time
@@ -208,6 +209,9 @@ def _has_logical_volume(volume: Volume) -> bool:
 
 def provide(volume: Volume) -> None:
     """Let the disk be there, now and after each boot."""
+    if volume.room == Room.FILE and shutil.which("restorecon"):
+        # A new file has the label of its folder. Under SELinux, the unit's losetup needs the one of vigil.cil.
+        programs.run(("restorecon", volume.store))
     if text := settings.boot_unit(volume):
         durable.write(_unit(volume), text)
         if not _wanted(volume).is_symlink():

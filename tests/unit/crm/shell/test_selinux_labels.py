@@ -7,7 +7,7 @@ import pytest
 
 SCRIPT = Path(__file__).resolve().parents[4] / "install/scripts/labels"
 INSTALL = "semodule --priority=200 --install=/usr/share/vigil/selinux/vigil.cil"
-RELABEL = "restorecon -Ri /opt/my vigil /var/lib/vigil /var/log/vigil /run/vigil"
+RELABEL = "restorecon -Ri /opt/my vigil /var/lib/vigil /var/lib/vigil-volumes /var/log/vigil /run/vigil"
 
 
 def run(folder: Path, *words: str, **exit_codes: int) -> tuple[list[str], str]:

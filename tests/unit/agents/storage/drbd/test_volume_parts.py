@@ -419,3 +419,14 @@ def test_a_volume_that_the_configuration_has_lost_is_reported():
     records.save(Record(VOLUME, Stage.MADE, guarded=True))
     assert "only current data" in str(list(host.lasting([])))
     assert "only current data" not in str(list(host.lasting([VOLUME.resource])))
+
+
+@pytest.mark.parametrize("has_selinux", [True, False])
+def test_a_file_gets_its_label_before_the_unit_attaches_it(monkeypatch, has_selinux):
+    commands = []
+    monkeypatch.setattr(disks.shutil, "which", lambda _: has_selinux)
+    monkeypatch.setattr(disks.programs, "run", commands.append)
+    monkeypatch.setattr(disks, "run", lambda *words: commands.append(words) or "1")
+    disks.provide(VOLUME)
+    before = commands[: commands.index(("systemctl", "restart", "vigil-volume-shop.service"))]
+    assert (("restorecon", VOLUME.store) in before) == has_selinux
