@@ -55,8 +55,9 @@ class EnforcingServer(Server):
         return {node["name"] for node in self.status().get("nodes", ()) if node["state"] == "online"}
 
     def denials(self) -> list[str]:
-        """Return what SELinux has denied, in this boot and the earlier ones."""
-        return [line for line in self.type("cat /var/log/audit/audit.log").splitlines() if " denied " in line]
+        """Return what SELinux has denied, in this boot and the earlier ones. Each call of semodule has hundreds."""
+        lines = self.type("cat /var/log/audit/audit.log").splitlines()
+        return [line for line in lines if " denied " in line and "semodule" not in line]
 
     def last_words(self) -> list[evidence.Section]:
         if self.node not in self.rig.running():

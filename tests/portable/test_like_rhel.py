@@ -110,6 +110,7 @@ def test_the_tutorial_and_a_volume_work_with_the_rpm(network: Lan, tmp_path: Pat
     protect_and_cut_the_power(alpha, beta, router, tmp_path, lambda *_: beta.boot())
 
     with switched_plugs(router, tmp_path / "plugs-again") as plugs:
+        alpha.type("crm resource cleanup fence-alpha", "crm resource cleanup fence-beta")  # The mocks were away.
         beta.boot()
         await_both(alpha)
         protect_the_data(alpha, beta, router)

@@ -95,6 +95,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     state = State(application, followed, map(unescape_path, check.given.get("foreign", ())), noted)
     application.settings.add(state.linked_settings())
     result = config_test.judged(check, notes, application.settings, application.test, comes_later)
+    application.hand_over_pid_file()
     result = _with_replaced(result, application)
     if check.given["cloned"]:  # Each copy has its own state.
         return result

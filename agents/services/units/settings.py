@@ -16,6 +16,7 @@ from agents.checks.config_test import SEARCHED, Test
 from agents.checks.notes import Notes
 from agents.checks.settings import Settings
 from agents.common.foreign_text import command_line
+from agents.common.linux import selinux
 from agents.common.secrecy import without_values
 from agents.runner.systemd import variables
 from agents.runner.systemd.parts import commands, is_interpreter
@@ -94,6 +95,11 @@ class UnitSettings:
     def folder(self) -> str:
         folder = self.family[0].get("WorkingDirectory", "").lstrip("!-")
         return folder if folder.startswith("/") else "/"
+
+    def hand_over_pid_file(self) -> None:
+        """Let the service open the PID file that a test of its settings has left."""
+        if (path := self.family[0].get("PIDFile")) and (program := shutil.which(self._start[0], path=SEARCHED)):
+            selinux.hand_over_empty_file(path, program)
 
     @cached_property
     def test(self) -> Test | None:
