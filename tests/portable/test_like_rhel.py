@@ -13,7 +13,7 @@ from enforcing_servers import EnforcingServer, enforcing_lan
 from plain_servers import ADDRESSES, LIMIT_S
 from systemd_lan import Router
 from test_make_install import MOCK
-from test_packages import let_join, protect_and_cut_the_power, switched_plugs, written
+from test_packages import follow_the_last_steps, let_join, switched_plugs, written
 
 pytestmark = [
     pytest.mark.extended,
@@ -107,10 +107,10 @@ def test_the_tutorial_and_a_volume_work_with_the_rpm(network: Lan, tmp_path: Pat
     assert alpha.type("findmnt -no FSTYPE /") == "xfs\n"
     install_and_join(alpha, beta)
     assert ":unconfined_t:" in alpha.type("ps -o label= $(systemctl show -P MainPID vigild)")
-    protect_and_cut_the_power(alpha, beta, router, tmp_path, lambda *_: beta.boot())
+    with switched_plugs(router, tmp_path / "plugs") as plugs:
+        follow_the_last_steps(alpha, beta, router, plugs, lambda *_: beta.boot())
 
-    with switched_plugs(router, tmp_path / "plugs-again") as plugs:
-        alpha.type("crm resource cleanup fence-alpha", "crm resource cleanup fence-beta")  # The mocks were away.
+        plugs["beta"] = "on"
         beta.boot()
         await_both(alpha)
         protect_the_data(alpha, beta, router)
@@ -118,7 +118,7 @@ def test_the_tutorial_and_a_volume_work_with_the_rpm(network: Lan, tmp_path: Pat
         await_copy(alpha)
         alpha.cut_power()
         assert page(router, "mirrored") == "mirrored\n"
-        assert plugs.journal[0] == "off alpha"
+        assert "off alpha" in plugs.journal
         alpha.boot()
         await_copy(beta)
         break_the_replication(beta, router)

@@ -14,7 +14,7 @@ from plain_servers import ADDRESSES, FENCING, LIMIT_S, Pair, give, pair, slowly
 from systemd_lan import ROUTER, Router, Server, lan
 from test_make_install import clone, install_and_join, prepare
 from test_pacemakers_place import shell, typed
-from test_packages import protect_and_cut_the_power
+from test_packages import follow_the_last_steps, switched_plugs
 
 pytestmark = [
     pytest.mark.extended,
@@ -59,7 +59,8 @@ def test_a_fresh_clone_leads_to_the_web_page_of_the_tutorial(tmp_path: Path) -> 
         install_and_join(alpha, beta)
         assert all("uutils" in typed(alpha, f"{program} --version") for program in ("cp", "install", "timeout"))
         assert "sudo-rs" in typed(alpha, "sudo --version")
-        protect_and_cut_the_power(alpha, beta, router, tmp_path, boot_with_netplan)
+        with switched_plugs(router, tmp_path / "plugs") as plugs:
+            follow_the_last_steps(alpha, beta, router, plugs, boot_with_netplan)
 
         # `netplan apply` ends with these commands. It also needs udev, which a container lacks.
         typed(alpha, "netplan generate; networkctl reload; networkctl reconfigure eth0")

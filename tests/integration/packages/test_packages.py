@@ -281,7 +281,7 @@ def switched_plugs(router: Router, folder: Path) -> Iterator[Plugs]:
     plugs = Plugs(folder, *PLUGS)
     with ExitStack() as stack:
         for name, address in PLUGS.items():
-            router.run("ip", "addr", "replace", f"{address}/24", "dev", "lan")
+            router.run("ip", "addr", "add", f"{address}/24", "dev", "lan")
             plug = [SYSTEM_PYTHON, str(HERE / "plug.py"), "tasmota", "80", str(folder / name), address]
             stack.enter_context(process(router.command(*plug), folder / f".{name}.log", "ready"))
         yield plugs
@@ -293,8 +293,13 @@ def boot_beta(beta: Server, router: Router) -> None:
     beta.type("systemctl start nginx vigild")  # These machines boot only to basic.target.
 
 
-def protect_and_cut_the_power(
-    alpha: Server, beta: Server, router: Router, tmp_path: Path, boot: Callable[[Server, Router], None] = boot_beta
+def protect_and_cut_the_power(alpha: Server, beta: Server, router: Router, tmp_path: Path) -> None:
+    with switched_plugs(router, tmp_path / "plugs") as plugs:
+        follow_the_last_steps(alpha, beta, router, plugs, boot_beta)
+
+
+def follow_the_last_steps(
+    alpha: Server, beta: Server, router: Router, plugs: Plugs, boot: Callable[[Server, Router], None]
 ) -> None:
     """Follow the steps 3 to 5, and expect the web page after each of the last two."""
 
@@ -302,7 +307,7 @@ def protect_and_cut_the_power(
         SystemdMachine.wait(lambda: plugs.journal[-1:] == [f"{state} beta"] or command.done(), f"not {state}")
         assert plugs["beta"] == state, command.result()
 
-    with switched_plugs(router, tmp_path / "plugs") as plugs, ThreadPoolExecutor(1) as person:
+    with ThreadPoolExecutor(1) as person:
         setup = person.submit(alpha.type_and_agree, *told(3))
         power_of_beta("off", setup)
         beta.cut_power()
