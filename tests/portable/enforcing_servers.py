@@ -14,7 +14,7 @@ from typing import Any
 
 import evidence
 import rig_image
-from rig import CLUSTER, Rig
+from rig import CLUSTER, LIMIT_S, Rig
 from systemd_lan import ROUTER, Router, Server
 
 NAMES = {"n1": "alpha", "n2": "beta"}
@@ -29,7 +29,7 @@ class EnforcingServer(Server):
     """A machine of the rig. Commands reach it by ssh, so they run in the domain of an administrator's shell."""
 
     def __init__(self, rig: Rig, node: str) -> None:
-        super().__init__(rig.folder)
+        super().__init__(rig.folder, limit_s=LIMIT_S)
         self.rig, self.node = rig, node
 
     def boot(self) -> None:

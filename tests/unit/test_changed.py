@@ -30,7 +30,7 @@ def test_each_folder_has_a_row_and_each_row_a_folder_and_real_suites():
         (["agents/databases/mariadb/keeper.py"], "databases sites units"),
         (["agents/keeper/rules.py", "crm/console/static/gone.css"], "console databases folders sites units"),
         (["docs/internals/new.md", "LICENSE"], "units"),
-        (["pyproject.toml"], "packages units debian-13 dist"),
+        (["pyproject.toml"], "packages units debian-13 systems dist"),
         (["tests/integration/databases/test_mariadb_agent.py"], "databases"),
         (["tests/integration/support/bare_mariadb.py"], "databases"),
         (["tests/integration/support/beside_keepalived/room.py"], "recipes"),

@@ -88,6 +88,8 @@ class SystemdMachine(evidence.Witness):
     """The root folder of the operating system."""
     lasting: bool = False
     """Whether its files survive a power cut, for `boot`."""
+    limit_s: float = 240
+    """The time for one command."""
 
     def __enter__(self) -> Self:
         evidence.call(self)
@@ -159,7 +161,13 @@ class SystemdMachine(evidence.Witness):
 
     def run(self, *command: str, check: bool = True, **options: Any) -> subprocess.CompletedProcess[str]:
         ran = subprocess.run(
-            self.command(*command), capture_output=True, text=True, check=False, cwd="/", timeout=240, **options
+            self.command(*command),
+            capture_output=True,
+            text=True,
+            check=False,
+            cwd="/",
+            timeout=self.limit_s,
+            **options,
         )
         assert not check or ran.returncode == 0, f"{' '.join(command)}: {ran.returncode} {ran.stdout}{ran.stderr}"
         return ran
