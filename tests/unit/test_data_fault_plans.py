@@ -14,7 +14,7 @@ def test_a_seed_gives_the_same_valid_trials_with_all_steps(seed: int) -> None:
     assert plans.count_faults(steps) in (50, 51)
     patterns = plans.PATTERNS + plans.ADMINISTERED + plans.QUORUM + plans.MARIADB + plans.BURDENED + plans.FOLDERS
     steps = plans.parse(" ".join(plans.at_random(seed, 3, 280, patterns + plans.YEAR + plans.HALF_DEAD)), 3)
-    assert {step.form for step in steps} == plans.STEPS.keys() - {"all-clear"}
+    assert {step.form for step in steps} == plans.STEPS.keys() - {"all-clear", "idle:S"}
 
 
 @pytest.mark.parametrize("own", [plans.MARIADB + plans.BURDENED, plans.FOLDERS])
@@ -38,3 +38,7 @@ def test_only_an_accident_of_a_primary_excuses_a_loss() -> None:
     excused = ["kill:0", "power-cut", "begin-switchover:1 crash:1"]
     others = ["lag:1 crash:1", "lag:1 switchover:1", "update", "stop-all"]
     assert [line for line in excused + others if plans.may_hit_primary(plans.parse(line, 2))] == excused
+
+
+def test_the_clients_rest_directly_before_the_first_fault() -> None:
+    assert plans.after_idle("rehearse crash:0 wait:2 cut:1", 2) == "rehearse idle:35 crash:0 wait:2 cut:1"
