@@ -116,6 +116,8 @@ class Result:
     """The folder of a project that `crm protect --compose` has taken over."""
     runs_s: Sequence[int] = ()
     """The last and the next run of a timer, in seconds since 1970. 0: there is none."""
+    has_tried_start: bool = False
+    """It has started the server on trial. That can depend on any file, so the check is never skipped."""
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Result:

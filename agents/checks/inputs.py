@@ -61,13 +61,12 @@ def _describe_postgresql(check: Check, last: Result) -> object | None:
     given = check.given
     if given["wizard"] != known_agents.POSTGRESQL.wizard or given["by_name"] or "test" in given or not last.folders:
         return None
+    if last.has_tried_start:
+        return None
     data = Path(last.folders[0]).parent
     own = (data, data / "postgresql.auto.conf", data / "pg_tblspc")
     pid = _read_pid(data / "postmaster.pid")
-    # A library that only the next start would load lies beside the server's own ones.
-    installed = Path(f"/proc/{pid}/exe").readlink().parent.parent
-    modules = (installed / each for each in ("lib", "lib64", "lib64/pgsql"))
-    paths = {*last.stamps, *_OF_THE_MACHINE, *map(str, (*own, *modules)), *_list_loaded(pid)}
+    paths = {*last.stamps, *_OF_THE_MACHINE, *map(str, own), *_list_loaded(pid)}
     # The server needs the right to enter these folders. It keeps writing pg_control, so only its existence counts.
     above = {folder for each in (*map(Path, last.stamps), data / "global/pg_control") for folder in each.parents}
     rights = {each: _find_rights(each) for each in above}

@@ -87,6 +87,8 @@ class PingTieBreaker:
         self._icmp_targets: list[tuple[socket.AddressFamily, str, str]] = []
         self._tcp_targets: list[tuple[socket.AddressFamily, tuple[str, int], str]] = []
         self._answered: dict[str, bool] = {}
+        self._shown: dict[str, bool] | None = None
+        """The answers of the last round, while the next one is under way."""
         self._sequence = 0
         self._first_of_round = 0
         self._is_asked = False
@@ -133,7 +135,7 @@ class PingTieBreaker:
             self._timer = asyncio.get_running_loop().call_soon(self._begin_round)
 
     def status(self) -> dict[str, Any]:
-        return {"targets": dict(self._answered), "holds": self._evidence.holds}
+        return {"targets": dict(self._shown or self._answered), "holds": self._evidence.holds}
 
     def trouble(self) -> str:
         """Return which targets do not answer; empty while one does, and before the first round has ended."""
@@ -152,13 +154,13 @@ class PingTieBreaker:
             self._timer.cancel()
         for connect in self._round.connects if self._round else ():
             connect.cancel()
-        self._round = self._timer = None
+        self._round = self._timer = self._shown = None
 
     def _begin_round(self) -> None:
         connects = [asyncio.create_task(self._connect(*target)) for target in self._tcp_targets]
         self._round, self._is_asked = _Round(self._is_asked, connects), False
         self._first_of_round = self._sequence + 1
-        self._answered = dict.fromkeys(self._answered, False)
+        self._shown, self._answered = self._answered, dict.fromkeys(self._answered, False)
         repeats = URGENT_REPEATS if self._round.is_urgent else 1
         self._request(self._round, repeats, self._config.timeout_ms / 1000 / repeats)
 

@@ -45,7 +45,9 @@ class PostgresqlLookout:
         files = (*(each for [each] in server.query(_FILES) if each), *server.folder.notes.kept)
         folders = {data, *(data / each for each in ("pg_wal", "global", "pg_replslot")), settings, settings / "conf.d"}
         rows = server.query(_GLANCE, prepared=True)
-        self.alarms.set(folders.union(Path(each).parent for each in files), map(int, rows[0][0].split()))
+        paths = [server.given.config_path, *map(Path, files)]
+        folders |= {form.parent for each in paths for form in (each, each.resolve())}  # A file may be a symbolic link.
+        self.alarms.set(folders, map(int, rows[0][0].split()))
         self._expected = rows, server.folder.disk_problems()
 
     def is_unchanged(self) -> bool:

@@ -109,13 +109,15 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     programs = [str(given.programs_dir / name) for name in ("postgres", "pg_rewind", "pg_basebackup", "pg_controldata")]
     found = [missing("PostgreSQL", "program", each) for each in programs if not shutil.which(each)]
     shared, watched = {}, [config, config.with_name("conf.d"), config.with_name("start.conf")]
+    libraries = ""
     if not found and (folder / "global/pg_control").exists():  # A new copy gets this file last.
         try:
             watched.append(hba := Path(_setting(given, account, "hba_file")))
             shared["pg_hba.conf"] = _rules(hba)
-            reason = _unloadable(given, account)
+            libraries = _setting(given, account, _LIBRARIES)
+            reason = _unloadable(given, account) if libraries else ""
         except AgentFailure as failure:
-            reason = re.split("(?:LOG|FATAL): +", str(failure).partition("\n")[0])[-1]
+            reason = _first_complaint(str(failure))
         if reason:
             cause = f"PostgreSQL would not start with its settings: {reason}"
             found.append(HostProblem(Unmet.BAD_SETTING, cause, path=str(config)))
@@ -124,7 +126,15 @@ def lasting(parameters: Mapping[str, str]) -> Result:
         shared,
         folders=list(map(str, (folder / "pg_wal", *folder.glob("pg_tblspc/*")))),
         stamps=stamps(ENABLED_UNITS, *programs, *watched),
+        has_tried_start=bool(libraries),
     )
+
+
+def _first_complaint(output: str) -> str:
+    """Return the first line about a wrong setting. An absent file of `include_if_exists` is only mentioned."""
+    lines = output.splitlines()
+    line = next((each for each in lines if "skipping missing configuration file" not in each), output)
+    return re.split("(?:LOG|FATAL): +", line)[-1]
 
 
 def _setting(given: Parameters, account: Account, name: str) -> str:
@@ -135,10 +145,9 @@ def _setting(given: Parameters, account: Account, name: str) -> str:
 def _unloadable(given: Parameters, account: Account) -> str:
     """Return why the next start cannot load its libraries. A trial that also fails without them proves nothing."""
     small = {"shared_buffers": "16MB", "huge_pages": "off"}  # The real server has the memory.
-    if _setting(given, account, _LIBRARIES):
-        with suppress(OSError), account.acting():
-            reason = config_test.objection(given, account, small)
-            return "" if reason and config_test.objection(given, account, {**small, _LIBRARIES: ""}) else reason
+    with suppress(OSError), account.acting():
+        reason = config_test.objection(given, account, small)
+        return "" if reason and config_test.objection(given, account, {**small, _LIBRARIES: ""}) else reason
     return ""
 
 

@@ -287,7 +287,7 @@ class ConditionChecks:
         listens = [place for each in elsewhere for place in each.listens]
         now = {"active": self._me in places, "peers": sorted(peers), "listens": listens}
         own = {"notes": str(self._node.settings.state_dir / notes.FOLDER), "round_s": self._rounds.round_ms // 1000}
-        return replace(check, given={**check.given, **now, **own, **observer})
+        return replace(check, given={**check.given, **now, **own, **(observer if is_observed(check) else {})})
 
     async def _results(self, module: str, orders: Sequence[object]) -> dict[tuple[str, ...], Result]:
         command, environment = (sys.executable, "-P", "-m", module), base_environment(self._node.executing.runner.paths)

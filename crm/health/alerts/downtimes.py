@@ -75,6 +75,8 @@ class Downtimes:
         """When the last stall of each primitive has ended."""
         self._interruptions: dict[str, list[Interruption]] = {}
         self._changed_ms = 0
+        self.watched_since_ms = FOREVER_MS
+        """The time of the first sighting. This member does not know what happened before."""
 
     def on_change(self, now_ms: int) -> None:
         self._changed_ms = now_ms
@@ -83,7 +85,7 @@ class Downtimes:
         return now_ms - self._changed_ms < AFTER_A_CHANGE_MS
 
     def see(self, part: str, sighting: Sighting, now_ms: int) -> None:
-        evidence = sighting.evidence
+        evidence, self.watched_since_ms = sighting.evidence, min(self.watched_since_ms, now_ms)
         if evidence is Evidence.DELETED:
             self.forget([part])
             self._up.pop(part, None)

@@ -36,6 +36,7 @@ RESUMED_MS: Final = 60_000
 MAX_NAMED: Final = 4
 TOGETHER_MS: Final = 90_000
 """Time for which the end of an outage waits for the other services that went down in the same moment."""
+UNWATCHED: Final = "It may have worked in between, because the node that tells this has started since."
 
 
 def _key(service: str) -> Identity:
@@ -252,6 +253,8 @@ class Outages:
                 took = _length(gaps, incident.begin_ms, end_ms)
                 loss = f" {service.loss}" if service.loss_s * 1000 > incident.begin_ms - STEADY_MS else ""
                 more = _one_by_one(self._gaps.interruptions(service.parts.split(), incident.begin_ms)) + loss
+                if incident.begin_ms + STEADY_MS < self._gaps.watched_since_ms <= end_ms:
+                    more = f" {UNWATCHED}{loss}"
                 yield incident.ended(end_ms, f"{service.id} runs again after {took}, on {service.nodes}.{more}")
 
     def _is_back(self, service: Service, idle: bool) -> bool:

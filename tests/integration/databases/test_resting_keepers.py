@@ -95,6 +95,15 @@ def test_a_glance_at_postgresql_finds(postgresql, name, statement, undoing):
 
 
 @pytest.mark.needs("root", "pg_ctlcluster")
+def test_postgresql_rings_for_the_target_of_a_linked_file(postgresql):
+    node = postgresql.nodes[PRIMARY]
+    node.shell("mkdir managed; mv data/pg_hba.conf managed; ln -s $PWD/managed/pg_hba.conf data")
+    lookout = lookout_of(postgresql, PRIMARY)
+    node.shell("echo '# a remark' >> managed/pg_hba.conf")
+    assert has_rung(lookout)
+
+
+@pytest.mark.needs("root", "pg_ctlcluster")
 def test_a_glance_at_postgresql_finds_a_crowd(postgresql):
     lookout, node = lookout_of(postgresql, PRIMARY), postgresql.nodes[PRIMARY]
     lookout.alarms.clear()

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from recording import Write
 
+from crm.health.alerts.outages import UNWATCHED
 from data_faults.checks import Check, Wrong
 
 SERVICES = ("db", "shop", "wiki")
@@ -200,7 +201,7 @@ def _wrong_lengths(story: Story) -> Iterator[Wrong]:
     """Compare each told length with the client's outages. One incident may cover several that follow each other."""
     if story.occasion is Occasion.BLACKOUT:  # Nobody knows when all nodes lost their power.
         return
-    for message in (each for each in story.messages if each.at >= story.began):
+    for message in (each for each in story.messages if each.at >= story.began and UNWATCHED not in each.text):
         for service, shortest_s, longest_s in _told_lengths(message.text):
             own = sorted(each for each in story.outages if each.subject == service)
             seen = [last.ended - first.began for first, last in itertools.combinations_with_replacement(own, 2)]

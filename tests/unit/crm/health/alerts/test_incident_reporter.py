@@ -14,6 +14,7 @@ from crm.health.alerts.downtimes import Downtimes
 from crm.health.alerts.health_snapshot import Fate, HealthSnapshot, Problem, Service
 from crm.health.alerts.incident_reporter import IncidentReporter
 from crm.health.alerts.incidents import Incident, Incidents
+from crm.health.alerts.outages import UNWATCHED
 from crm.health.alerts.selection import picture_of
 from crm.health.availability.from_events import Kind, Why
 from crm.health.availability.record import Evidence
@@ -382,3 +383,13 @@ def test_a_repair_that_was_seen_begins_the_long_wait_again() -> None:
     dc.tells(differing, 600)
     dc.tells(replace(GOOD, fates=(Fate(DIFFERENCE.identity),)), 1, observes=False)
     assert not dc.narrator.followed and dc.tells(differing, 890) == []
+
+
+def test_a_dc_that_has_started_during_an_incident_does_not_call_all_of_it_an_outage() -> None:
+    former = Member()
+    former.sees(CRASHED)
+    former.tells(DOWN, 200)
+    dc = Member(former.now_ms)
+    dc.hears(former)
+    [text] = dc.tells(HealthSnapshot((SHOP,)), 100)
+    assert text.endswith(UNWATCHED)

@@ -65,3 +65,7 @@ def test_units_and_addresses_with_servers_are_not_described(last):
     address = Check(Topic.ADDRESS, "ip", {"active": True, "servers": ["web"], "programs": [], "nic": ""})
     assert inputs.describe(address, last) is None
     assert inputs.describe(Check(Topic.UNIT, "shop"), last) is None
+
+
+def test_a_server_with_libraries_to_load_is_not_described(last):
+    assert inputs.describe(DATABASE, replace(last, has_tried_start=True)) is None
