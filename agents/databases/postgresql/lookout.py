@@ -7,6 +7,7 @@ longer than between two rounds. So a hang is a failure at the same moment.
 
 from __future__ import annotations
 
+import os
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
@@ -46,7 +47,8 @@ class PostgresqlLookout:
         folders = {data, *(data / each for each in ("pg_wal", "global", "pg_replslot")), settings, settings / "conf.d"}
         rows = server.query(_GLANCE, prepared=True)
         paths = [server.given.config_path, *map(Path, files)]
-        folders |= {form.parent for each in paths for form in (each, each.resolve())}  # A file may be a symbolic link.
+        # A file may be a symbolic link. `Path.resolve` would raise RuntimeError for a loop of links.
+        folders |= {Path(form).parent for each in paths for form in (each, os.path.realpath(each))}
         self.alarms.set(folders, map(int, rows[0][0].split()))
         self._expected = rows, server.folder.disk_problems()
 

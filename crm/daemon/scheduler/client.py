@@ -2,7 +2,8 @@
 
 Theory of operation. `ask` sends the document and returns at once. The callback gets exactly one answer for each
 question: a graph, or the reason why there is none. If a worker ends or exceeds its time, the answer reports this, and
-the next question starts another worker. A worker that is not needed ends some time after its last question.
+the next question starts another worker. A worker that is not needed ends some time after its last question. If no
+process can be started, the daemon computes the decision itself.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from typing import Any, Final
 from agents.common.process import cpu_weight
 from crm.core.controller.transitions.graph import Graph
 from crm.daemon.scheduler import graph_pieces
-from crm.daemon.scheduler.worker import ANSWER, CHECKS, DECISION_LIMIT_S, HEALTH, METRICS, OK, QUESTION
+from crm.daemon.scheduler.worker import ANSWER, CHECKS, DECISION_LIMIT_S, HEALTH, METRICS, OK, QUESTION, decide_once
 
 IDLE_S: Final = 90.0
 """A worker that is not needed ends after this time. It outlasts the usual pause between two scrapes of metrics."""
@@ -154,8 +155,7 @@ class PolicyClient:
         error = ""
         try:
             async with asyncio.timeout(DECISION_LIMIT_S):
-                channel = await self._connect()
-                verdict, text = await _ask(channel, number, document, epoch_s)
+                verdict, text = await self._decide(number, document, epoch_s)
             if verdict == OK:
                 graph = await graph_pieces.load(text, lambda: asyncio.sleep(0))
             else:
@@ -171,11 +171,23 @@ class PolicyClient:
         self.decision_s += self.last_decision_s
         self._answered(number, graph, error)
 
+    async def _decide(self, number: int, document: bytes, epoch_s: int) -> tuple[int, bytes]:
+        try:
+            channel = await self._connect()
+        except OSError as problem:
+            # This blocks the event loop. But a new DC that waited for a worker would hold up the whole cluster.
+            _log.warning("no policy worker can be started (%s), so the crm decides without one", problem)
+            return decide_once(document, epoch_s)
+        return await _ask(channel, number, document, epoch_s)
+
     async def _start(self) -> socket.socket:
         ours, theirs = socket.socketpair()
         command = (sys.executable, "-m", "crm.daemon.scheduler.worker", str(theirs.fileno()))
         try:
             self._spawned = await asyncio.create_subprocess_exec(*command, pass_fds=(theirs.fileno(),))
+        except OSError:
+            ours.close()
+            raise
         finally:
             theirs.close()
         self._pid = self._spawned.pid

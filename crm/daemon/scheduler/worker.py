@@ -124,10 +124,15 @@ def run(channel: socket.socket) -> NoReturn:
 
 def warm_up() -> None:
     """Import the engine and let it run once, so that the first real decision is as fast as the others."""
+    empty = b"<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
+    decide_once(empty, 1)
+
+
+def decide_once(document: bytes, epoch_s: int) -> tuple[int, bytes]:
+    """Return the answer to one question, and keep nothing for the next one."""
     from crm.daemon.scheduler.documents import Documents
 
-    empty = b"<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
-    in_pieces(*decide(empty, 1, Documents()))
+    return in_pieces(*decide(document, epoch_s, Documents()))
 
 
 def decide(

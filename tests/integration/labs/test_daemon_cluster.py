@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
 from harness import DEADTIME_MS, Cluster, TestNode, wait_for
+
+from agents.common.formats import replication_lag
 
 pytestmark = pytest.mark.integration
 
@@ -137,6 +140,32 @@ def test_a_crm_that_does_not_come_back_is_fenced_and_its_resource_moves(cluster:
     survivor = other(where)
     wait_for(lambda: cluster.running("web") == [survivor], "web to be moved")
     assert cluster.fenced() == [where]
+
+
+def test_a_resting_keeper_is_woken_by_reports_edits_and_a_lost_node(cluster: Cluster) -> None:
+    def view() -> dict[str, Any]:
+        return cluster.call("n1", "keeper.view", resource="web")
+
+    def report(name: str) -> None:
+        cluster.call("n2", "attribute.update", name=name, value="1")
+
+    serve(cluster)
+    wait_for(lambda: not view()["mixed"], "the release of n2 to be known")
+    stamp = view()["stamp"]
+    report("unrelated")
+    report(f"{replication_lag.PREFIX}web")
+    assert view()["stamp"] == stamp
+    for change in (
+        lambda: report("web-report"),
+        lambda: cluster.apply("n2", RESTART_GRACE, "modify", scope="crm_config", allow_create=True),
+        lambda: cluster.crash("n2"),
+    ):
+        stamp = view()["stamp"]
+        with ThreadPoolExecutor() as keeper:
+            woken = keeper.submit(cluster.call, "n1", "keeper.await", resource="web", stamp=stamp)
+            change()
+        assert woken.result() == {}
+        assert view()["stamp"] != stamp
 
 
 def test_a_node_that_is_stopped_hands_its_resources_over_and_is_not_fenced(cluster: Cluster) -> None:

@@ -228,6 +228,23 @@ def test_a_worker_that_is_not_needed_ends_and_comes_back_for_a_need_or_a_questio
     with_worker(scenario)
 
 
+def test_a_dc_that_cannot_start_a_worker_still_decides(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(client: PolicyClient, answers: Answers) -> None:
+        os.kill(client.pid, signal.SIGKILL)
+        assert await client.describe(CIB, 1) is None
+        with monkeypatch.context() as broken:
+            broken.setattr("sys.executable", "/nonexistent/python")
+            client.prepare()
+            client.ask(1, CIB, 1)
+            _, graph, error = await answers.next()
+        assert graph is not None and client.pid == 0, error
+        assert "web_start_0" in {synapse.action.key for synapse in graph.synapses}
+        client.ask(2, CIB, 1)
+        assert (await answers.next())[1] is not None and client.pid
+
+    with_worker(scenario)
+
+
 def test_a_killed_worker_fails_its_request_and_is_replaced() -> None:
     async def scenario(client: PolicyClient, answers: Answers) -> None:
         before = client.pid
