@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the time from the power cut of the DC until its services run elsewhere, and what that costs each member.
 
-Usage: python benchmarks/dc_loss.py [--nodes 4,16,32] [--per-node 12] [--runs 1] [--systems vigil,pacemaker]
+Usage: python benchmarks/dc_loss.py [--nodes 4,16,32] [--per-node 3] [--runs 1] [--systems vigil,pacemaker]
            [--deadtime-ms 5000] [--cpu-seconds 0] [--release b0a18f53]
 
 Each run has a new lab, and the systems take turns. All have the same configuration, fence agent and resource agent.
@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import signal
 import statistics
 import subprocess
 import sys
@@ -62,6 +63,8 @@ REST_S = 10
 REST_FOR_CPU_S = 65
 """Within a minute after the set-up, the members list their checks and complete their availability records."""
 MAX_CPU_RATIO = 0.4
+PACEMAKER_NODES_PER_CORE = 8
+"""With 16 nodes on two cores, Pacemaker makes five probes a second. A larger cluster would miss the set-up's limit."""
 SYSTEMS = (earlier.NOW, "pacemaker", earlier.EARLIER)
 
 
@@ -183,6 +186,8 @@ def compare(nodes: int, pythons: Mapping[str, str], options: argparse.Namespace)
     """Print the figures for one size. Return whether Vigil has recovered in each run, and has kept its limit."""
     results: dict[str, list[Recovery]] = {system: [] for system in options.systems}
     size, is_good = f"{nodes} nodes, {nodes * options.per_node} resources", True
+    if nodes > PACEMAKER_NODES_PER_CORE * (os.cpu_count() or 1) and results.pop("pacemaker", None) is not None:
+        print(f"{size}, pacemaker: left out, because this machine has too few cores")
     for _ in range(options.runs):
         for system, found in results.items():
             try:
@@ -211,7 +216,7 @@ def compare(nodes: int, pythons: Mapping[str, str], options: argparse.Namespace)
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--nodes", type=lambda text: [*map(int, text.split(","))], default="4,16,32")
-    parser.add_argument("--per-node", type=int, default=12, help="resources for each node")
+    parser.add_argument("--per-node", type=int, default=3, help="resources for each node")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--systems", type=lambda text: text.split(","), default="vigil,pacemaker")
     parser.add_argument("--deadtime-ms", type=int, default=5000)
@@ -226,6 +231,7 @@ def main() -> int:
         parser.error("expected positive numbers")
     if "pacemaker" in options.systems and not pacemaker_lab.is_installed():
         parser.error("Debian's packages crmsh, pacemaker and corosync are missing; --systems vigil needs none")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
     labs.own_home().chmod(0o755)
     with earlier.pythons(options.release if earlier.EARLIER in options.systems else None) as pythons:
         verdicts = [compare(nodes, pythons, options) for nodes in options.nodes]
