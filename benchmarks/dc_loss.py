@@ -8,14 +8,15 @@ Each run has a new lab, and the systems take turns. All have the same configurat
 That agent creates a file when it starts, so no system is asked while it recovers. corosync's `token` is Vigil's
 `deadtime`. Its `consensus` has the default of 1.2 times that, which is part of Pacemaker's time. This needs root.
 
-`--cpu-seconds 45` also measures the CPU time of Vigil's daemons for so long from the power cut, less that of an equally
-long rest. So it includes the work that waits until the services run. The system `earlier` is the commit of
-`--release`. The exit code is 1 if Vigil does not recover, or misses the limit for its CPU time.
+`--cpu-seconds 45` also measures the CPU time of Vigil and its agents for so long from the power cut, less that of an
+equally long rest. So it includes the work that waits until the services run. The system `earlier` is the commit
+of `--release`. The exit code is 1 if Vigil does not recover, or misses the limit for its CPU time.
 """
 
 from __future__ import annotations
 
 import argparse
+import itertools
 import os
 import signal
 import statistics
@@ -121,26 +122,21 @@ def cut_power(lab: Lab, dc: str, marks: Path) -> Recovery:
     return Recovery(min(times) - cut_at, max(times) - cut_at)
 
 
-class Members:
-    """The daemons of the nodes that survive."""
-
-    def __init__(self, lab: Lab, nodes: Iterable[str]) -> None:
-        self._pids = {node: [pid for each in labs.processes(lab, [node]).values() for pid in each] for node in nodes}
-
-    def cpu_s(self) -> list[float]:
-        return [labs.cpu_s(pids)[0] for pids in self._pids.values()]
+def members_cpu_s(lab: Lab, dc: str) -> list[float]:
+    """Return the CPU time of each other node. Policy workers come and go, so the ended children count, too."""
+    kinds = (labs.processes(lab, [node]) for node in lab.nodes if node != dc)
+    return [sum(labs.cpu_s(itertools.chain(*each.values()))) for each in kinds]
 
 
 def cut_and_count(lab: Lab, dc: str, marks: Path, seconds: float) -> Recovery:
     """Cut the power, and print the CPU time that this costs the other members."""
-    members = Members(lab, (node for node in lab.nodes if node != dc))
-    rested = members.cpu_s()
+    rested = members_cpu_s(lab, dc)
     time.sleep(seconds)
-    before, began = members.cpu_s(), time.monotonic()
+    before, began = members_cpu_s(lab, dc), time.monotonic()
     recovery = cut_power(lab, dc, marks)
-    running, urgent_s = members.cpu_s(), time.monotonic() - began
+    running, urgent_s = members_cpu_s(lab, dc), time.monotonic() - began
     time.sleep(max(0, seconds - urgent_s))
-    after, whole_s = members.cpu_s(), time.monotonic() - began
+    after, whole_s = members_cpu_s(lab, dc), time.monotonic() - began
     idle = [(end - begin) / seconds for begin, end in zip(rested, before, strict=True)]
     costs: list[float] = []
     for what, used, took_s in (("until the services run", running, urgent_s), (f"in {whole_s:.0f} s", after, whole_s)):

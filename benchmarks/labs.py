@@ -15,6 +15,7 @@ from crm.shell.lab.layout import Lab
 TICKS = os.sysconf("SC_CLK_TCK")
 KINDS = {
     "crm.daemon": "crm",
+    "crm.daemon.scheduler.worker": "policy worker",
     "messaging": "messaging",
     "crm.daemon.supervisor": "vigild",
     "crm.daemon.remote": "vigil-remote",
