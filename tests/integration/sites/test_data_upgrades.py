@@ -39,7 +39,7 @@ def case(name, service, kind, lasting, *needs):
             "folders",
             folders.SERVICE,
             folders.FolderTrial,
-            f"{folders.LOGS}/* {folders.FOLDER}/*/address-[1-3]",
+            f"{folders.LOGS}/* {folders.FOLDER}/*/addressw[1-3]",
             "rsync",
         ),
     ],
