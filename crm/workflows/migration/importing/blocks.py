@@ -47,6 +47,8 @@ class Block:
     place: Place
     inside: list[Block] = field(default_factory=list)
     is_read: bool = False
+    unknown: list[Block] = field(default_factory=list)
+    """Entries that are not in `inside`, because only the running keepalived knows their values."""
 
     @property
     def text(self) -> str:

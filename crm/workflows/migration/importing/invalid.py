@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from crm.workflows.migration.importing.blocks import Block
+from crm.workflows.migration.importing.expand import OF_THE_PROCESS
 from crm.workflows.migration.importing.result import Note
 
 CHECKS: Final = (
@@ -144,6 +145,9 @@ def without_invalid(block: Block) -> Iterator[Note]:
     for line in block.inside:
         wanted = expected.get(line.name)
         if wanted is not None and not _is_valid(line, wanted, block):
+            if OF_THE_PROCESS.search(line.whole):  # keepalived does not ignore it. The expansion has made a note.
+                block.unknown.append(line)
+                continue
             where = f"{block.whole}, line {line.place.line}: {line.whole}"
             yield Note(block.place, f"{where}: expected {wanted}; ignored, as by keepalived")
             continue

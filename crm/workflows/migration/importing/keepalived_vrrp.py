@@ -70,7 +70,7 @@ def signed_instances(root: Block) -> list[str]:
 
 def _from_the_environment(block: Block) -> Iterator[str]:
     """Yield an obstacle for each line with `${_ENV NAME}`. With a wrong password or peer, both nodes become master."""
-    for line in block.inside:
+    for line in (*block.inside, *block.unknown):
         if "${_ENV" in line.whole:
             yield f"{line.place}: the line needs keepalived's environment. Write the value itself, and import again"
         if line.name != "auth_hmac":

@@ -63,6 +63,8 @@ def test_health_advises_the_next_step_and_no_invitation(tmp_path: Path) -> None:
         ("auth_hmac { key 1 file:/etc/key mode permissive }", "has auth_hmac", False),
         ("authentication {\nauth_type PASS\nauth_pass ${_ENV PASS}\n}", "line 6: the line needs keepalived's", False),
         ("unicast_peer {\n${_ENV PEER}\n}", "line 5: the line needs keepalived's environment", False),
+        ("priority ${_ENV PRIORITY}", "line 4: the line needs keepalived's environment", False),
+        ("advert_int ${_ENV INTERVAL}", "line 4: the line needs keepalived's environment", False),
         ("version 4", "expected a number from 2 to 3", False),
         ("authentication {\nauth_type PASS\nauth_pass x\n}", "auth_pass of A51 differs", True),
         ("advert_int 2", "advert_int of A51 differs", True),

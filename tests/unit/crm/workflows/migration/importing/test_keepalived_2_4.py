@@ -54,3 +54,9 @@ def test_a_recipient_has_a_display_name(tmp_path: Path) -> None:
 def test_a_variable_of_keepaliveds_environment_is_reported(tmp_path: Path) -> None:
     notes = read(tmp_path, instance("notify ${_ENV HOOKS}/notify")).notes
     assert any("line 4: ${_ENV HOOKS}: only keepalived knows" in str(each) for each in notes)
+
+
+def test_a_number_from_the_environment_is_not_called_ignored(tmp_path: Path) -> None:
+    notes = read(tmp_path, instance("priority ${_ENV PRIORITY}")).notes
+    (about_it,) = [str(each) for each in notes if "PRIORITY" in str(each)]
+    assert "only keepalived knows" in about_it
