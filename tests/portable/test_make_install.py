@@ -71,6 +71,11 @@ def test_a_fresh_clone_leads_to_the_web_page_of_the_tutorial(release: int, tmp_p
         clone(alpha)
         assert shell(alpha, "command -v gcc || command -v python3").stdout == ""
         install_and_join(alpha, beta)
+        beta.type("crm --force cluster stop")
+        alpha.wait(lambda: alpha.online() == {"alpha"}, "beta is still online", LIMIT_S)
+        assert "no other node is online" in shell(alpha, as_carol(ON_FIRST)).stderr
+        beta.type("crm cluster start")
+        alpha.wait(lambda: alpha.online() == set(ADDRESSES), "beta is missing", LIMIT_S)
         protect_and_cut_the_power(alpha, beta, router, tmp_path)
 
 

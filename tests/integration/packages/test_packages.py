@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from bare_server import programs_beyond
+from bare_server import is_installed, programs_beyond
 from debian_package import built
 from fence_endpoints import HERE, SYSTEM_PYTHON, Plugs, process
 from systemd_lan import Router, Server, lan
@@ -68,7 +68,10 @@ def network(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator
     installed = re.search(r"^    apt-get install -y \S+\.deb (.*)$", PAGES, re.MULTILINE)[1].split()
     for field in ("Depends", "Recommends"):
         wanted = subprocess.check_output(["dpkg-deb", "--field", package, field], text=True)
-        installed += re.findall(r"(?:^|,)\s*([\w.+-]+)", wanted)  # apt takes the first of several alternatives
+        # apt takes the first of several alternatives that the distribution has.
+        for alternatives in wanted.split(","):
+            names = re.findall(r"(?:^|\|)\s*([\w.+-]+)", alternatives)
+            installed.append(next(filter(is_installed, names), names[0]))
     absent = programs_beyond(installed) - set(FOREIGN)
     with lan(tmp_path_factory.mktemp("servers"), ADDRESSES, lasting=True) as (found, router):
         for server in found.values():

@@ -29,3 +29,7 @@ def programs_beyond(packages):
     others = [name for name in _dpkg("-Wf", "${binary:Package}\n") if name.partition(":")[0] in depends.keys() - kept]
     listed = (re.sub(r"^/(s?bin)/", r"/usr/\1/", line) for line in _dpkg("--listfiles", *others))
     return {path for path in listed if path.startswith(PROGRAM_FOLDERS) and not Path(path).is_dir()}
+
+
+def is_installed(package):
+    return f"installed;{package}" in _dpkg("-Wf", "${db:Status-Status};${Package}\n")
