@@ -76,6 +76,7 @@ def is_member(server: Server) -> None:
 def guides_work(server: Server) -> None:
     """Expect on a node that the other units start, and that PAM, agents and the system's authorities can be used."""
     typed(server, "vigil-arbiter init; systemctl enable --now vigil-console vigil-gateway vigil-arbiter")
+    assert "/login#" in typed(server, "crm console")
     for port in (5412, 5413, 5414):
         server.wait(lambda port=port: f":{port} " in typed(server, "ss -ltn"), f"nothing listens on {port}", LIMIT_S)
     typed(server, "systemctl cat vigil-sbd vigil-remote; vigil-sbd --help; vigil-arbiter add other; crm_mon -1")

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from pathlib import Path
+from typing import Annotated, Final
 
 import typer
 
 from crm.admin.verbs.logins import login_links
+from crm.admin.verbs.replicas import catching_up
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+
+RUN_FOLDER: Final = Path("/run/vigil-console")
+"""systemd has this folder while the unit runs. The console reports to the daemon a moment after its start."""
+START_S: Final = 20
+_START: Final = "start it here: systemctl enable --now vigil-console"
 
 app = typer.Typer(add_completion=False)
 
@@ -22,9 +29,16 @@ def console(
 ) -> None:
     """Print a link that logs you in to the web console. The link works once, within five minutes."""
     shell = shell_of(context)
-    links = login_links(shell.live)
-    if not links:
-        raise ShellError("no node runs the web console; start it here: systemctl enable --now vigil-console")
+    links: list[str] = []
+
+    def obstacle() -> str:
+        links.extend(login_links(shell.live))
+        return "" if links else "the web console has not started"
+
+    is_starting = RUN_FOLDER.exists()
+    if catching_up.wait(obstacle, START_S if is_starting else 0):
+        remedy = "journalctl -u vigil-console says why" if is_starting else _START
+        raise ShellError(f"no node runs the web console; {remedy}")
     if authority:
         found = shell.live.call("console.authority")
         shell.say(found["certificate"].rstrip())

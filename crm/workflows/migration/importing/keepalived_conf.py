@@ -187,13 +187,13 @@ def files_of(sources: Sequence[Source], includes: Includes, notes: list[Note]) -
             yield File(node, sources[0], parsed(sources[0], includes, node, notes))
         return
     roots = []
-    for source in sources:
-        path, named = PurePath(source.name), nodes_of(source)
-        node = next((name for name in (path.parent.name, path.stem) if name in named), "")
-        if named and not node:
+    found = [_node_in_path(source) for source in sources]
+    for source, node in zip(sources, found, strict=True):
+        # A file whose conditions name only the nodes of other files is that of a further node.
+        if not node and not set(named := nodes_of(source)) <= set(found):
             raise NotUnderstoodError(
-                f"{source.name}: has settings for @{', @'.join(named)}, but not which of them it is; "
-                f"expected its name as that of its folder"
+                f"{source.name}: has settings for @{', @'.join(named)}, but does not say for which node it is; "
+                f"put each node's file into a folder that has the name of the node"
             )
         roots.append(parsed(source, includes, node, notes))
     for node, source, root in zip(_node_names(sources, roots, notes), sources, roots, strict=True):
@@ -206,6 +206,12 @@ def parsed(source: Source, includes: Includes, node: str, notes: list[Note]) -> 
     root = parse(source, expansion)
     notes += [note for note in (*expansion.notes, *without_invalid(root)) if note not in notes]
     return root
+
+
+def _node_in_path(source: Source) -> str:
+    """Return the node that both the file's conditions and its path name; "" if there is none."""
+    path, named = PurePath(source.name), nodes_of(source)
+    return next((name for name in (path.parent.name, path.stem) if name in named), "")
 
 
 def _node_names(sources: Sequence[Source], roots: Sequence[Block], notes: list[Note]) -> list[str]:

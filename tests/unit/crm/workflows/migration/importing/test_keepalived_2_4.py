@@ -8,7 +8,7 @@ import pytest
 from test_change_over_files import imported, instance
 
 from crm.workflows.migration.importing import detect, write
-from crm.workflows.migration.importing.result import ImportResult
+from crm.workflows.migration.importing.result import ImportResult, NotUnderstoodError
 
 
 def read(folder: Path, text: str) -> ImportResult:
@@ -60,3 +60,18 @@ def test_a_number_from_the_environment_is_not_called_ignored(tmp_path: Path) -> 
     notes = read(tmp_path, instance("priority ${_ENV PRIORITY}")).notes
     (about_it,) = [str(each) for each in notes if "PRIORITY" in str(each)]
     assert "only keepalived knows" in about_it
+
+
+def test_a_file_that_names_only_the_other_node_is_read_without_those_lines(tmp_path: Path) -> None:
+    files = []
+    for node, lines in (("lb1", "priority 150\n@lb2 advert_int 7"), ("lb2", "@lb2 priority 90")):
+        files.append(tmp_path / node / "keepalived.conf")
+        files[-1].parent.mkdir()
+        files[-1].write_text(instance(lines))
+    shown = write.site_crm(write.joined(detect.read(files)))
+    assert "lb1" in shown and "lb2" in shown
+    assert not [each for each in write.joined(detect.read(files)).notes if "advert_int" in str(each)]
+
+    files[1].write_text(instance("priority 90"))
+    with pytest.raises(NotUnderstoodError, match="has settings for @lb2, but does not say for which node"):
+        detect.read(files)
