@@ -231,9 +231,9 @@ def test_no_write_is_lost_and_open_alerts_are_neither_resolved_nor_repeated(
         def observe(moment: str) -> None:
             # A new warning takes longer than the end or the repetition of an alert. So these would have come by then.
             opened.append(spoil(rig, messages, moment))
-            assert [(each["state"], each["findings"]) for each in messages] == [("problem", each) for each in opened], (
-                messages
-            )
+            # A maintenance leaves the old keepers running, which has a warning of its own.
+            told = [(each["state"], each["findings"]) for each in messages if each["code"] != "older-keeper"]
+            assert told == [("problem", each) for each in opened], messages
             rows.server()
             notes.server()
             before = len(commits)

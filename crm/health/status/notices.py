@@ -144,7 +144,7 @@ def _older_keepers(gate: VersionGate) -> list[Finding]:
         Finding(
             Code.OLDER_KEEPER,
             Level.WARNING,
-            subject,
+            node,
             f"The keeper of {resource} on {node} still runs Vigil {release}, "
             f"and is older than its package ({gate.nodes.get(node)}).",
             Step(f"After the maintenance, replace it on {node}. No service restarts", RENEW, node=node),
@@ -153,7 +153,6 @@ def _older_keepers(gate: VersionGate) -> list[Finding]:
         )
         for resource, nodes in gate.older_keepers.items()
         for node, release in nodes.items()
-        for subject in (resource, node)
     ]
 
 

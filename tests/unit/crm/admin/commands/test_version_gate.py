@@ -19,6 +19,8 @@ from crm.cib import xml
 from crm.config import releases
 from crm.daemon.controller import member_releases
 from crm.forecast.review import problems
+    from crm.admin.verbs.resources import state_in
+from crm.health.status import notices
 from crm.shell import main
 
 PLAIN = "primitive db ocf:vigil:PostgreSQL params port=5432"
@@ -180,3 +182,9 @@ def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, mo
 
     monkeypatch.setattr(member_releases, "PAUSE_S", 0)
     assert known_with(1, 2) == known_with(2) == {"n1": "0.3.0", "n2": VERSION}
+
+
+def test_an_older_keeper_has_one_finding():
+    about = {"releases": {"n1": VERSION}, "older_keepers": {"db": {"n1": "0.5.0"}}}
+    found = notices.read(state_in(xml.parse(b"<cib><configuration/><status/></cib>")), about, quorate=True, live=True)
+    assert [(each.subject, each.item) for each in found if each.code == "older-keeper"] == [("n1", "db")]
