@@ -14,12 +14,12 @@ from crm.admin.editing.grammar import statements
 from crm.admin.verbs import version_gate
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.problems import VerbError
+from crm.admin.verbs.resources import state_in
 from crm.api.client import Client
 from crm.cib import xml
 from crm.config import releases
 from crm.daemon.controller import member_releases
 from crm.forecast.review import problems
-    from crm.admin.verbs.resources import state_in
 from crm.health.status import notices
 from crm.shell import main
 
