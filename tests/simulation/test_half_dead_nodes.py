@@ -5,6 +5,8 @@ import random
 import pytest
 from calm_cluster import play, set_role
 
+from crm.cib.records.node_faults import Kind
+from crm.health.node_health.tracker import PATIENCE_MS, PERIOD_MS
 from crm.simulator.cluster import course, half_dead
 from crm.simulator.cluster.half_dead import APPLICATION, LIMITS_MS, HalfDeath
 
@@ -26,6 +28,16 @@ def told(monkeypatch, story, fault):
 @pytest.mark.parametrize("story", [HalfDeath.lasting, HalfDeath.short, HalfDeath.on_all])
 def test_only_a_lasting_fault_of_its_own_node_moves_a_service(monkeypatch, story, fault):
     told(monkeypatch, story, fault)
+
+
+@pytest.mark.parametrize("delay_ms", [0, 700, 1400])
+def test_the_proof_of_the_spare_does_not_delay_the_move(monkeypatch, delay_ms):
+    def story(self, fault):
+        self.world.run_for(10_000 + delay_ms)  # so that the probes are calm
+        self.lasting(fault)
+
+    monkeypatch.setitem(LIMITS_MS, "unplugged", PERIOD_MS[Kind.NETWORK] + PATIENCE_MS[Kind.NETWORK] + 250)
+    told(monkeypatch, story, "unplugged")
 
 
 @pytest.mark.parametrize("story", [HalfDeath.flapping, HalfDeath.busy])

@@ -114,11 +114,7 @@ class NodeHealth:
         if is_new or self._faults or tracker.running() or tracker.suspects(now):
             self._stir()
         ahead_ms = next_tick_ms() - now - 1 if now >= self._calm_from_ms else EAGER_MS // 2
-        for target in tracker.take(now, ahead_ms):
-            if target.kind is Kind.ROUTE:
-                self._on_outcome(target, self._routes.judge(target.item))
-            else:
-                self._tasks.start(self._probe(target))
+        self._begin_probes(now, ahead_ms)
         suspects = tracker.suspects(now)
         for kind, due_ms in self._locate_ms.items():
             if now + ahead_ms >= due_ms or any(target.kind is kind for target, _ in suspects):
@@ -126,6 +122,13 @@ class NodeHealth:
         if now < self._calm_from_ms or self._node.controller.own_attributes().get(ATTRIBUTE) is not None:
             self._ask_all(suspects)
             self._announce()
+
+    def _begin_probes(self, now: int, ahead_ms: int) -> None:
+        for target in self._tracker.take(now, ahead_ms):
+            if target.kind is Kind.ROUTE:
+                self._on_outcome(target, self._routes.judge(target.item))
+            else:
+                self._tasks.start(self._probe(target))
 
     def _ask_all(self, suspects: list[tuple[Target, Users]]) -> None:
         view = self._node.controller.view
@@ -223,15 +226,19 @@ class NodeHealth:
             for (target, _), answer in zip(suspects, answers, strict=True):
                 proof = None if answer is None else Proof.from_json(answer)
                 self._tracker.on_proof(target, self._node.name_of(member), proof, asked_ms, now_ms())
+            # The members' pulses coincide, so the deciding proof arrives just after this member's own outcome.
+            self._announce()
 
     async def _on_question(self, params: dict[str, Any]) -> list[dict[str, Any] | None]:
         kinds, now = {each.value: each for each in Kind}, now_ms()
         questions = params["questions"]
         self._stir()
-        proofs = (
+        proofs = [
             self._tracker.proof(kinds[kind], Users(tuple(users), (), tuple(places)), now) if kind in kinds else None
             for (kind, users), places in zip(questions, params.get("places", [()] * len(questions)), strict=True)
-        )
+        ]
+        # The question comes just after this member's pulse, so a probe would otherwise wait for a whole further one.
+        self._begin_probes(now, EAGER_MS // 2)
         return [None if each is None else each.to_json() for each in proofs]
 
     def _announce(self) -> None:
