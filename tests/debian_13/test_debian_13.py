@@ -66,6 +66,7 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("wheels")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     wanted = [*project["project"]["dependencies"], *project["build-system"]["requires"]]
+    wanted += [each for extra in ("aws", "hetzner") for each in project["project"]["optional-dependencies"][extra]]
     options = ["--python-version=3.13", "--only-binary=:all:", "-c", ROOT / "constraints.txt", "-d", folder]
     subprocess.run([sys.executable, "-m", "pip", "download", "--quiet", *options, *wanted], check=True)
     return folder
