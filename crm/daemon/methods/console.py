@@ -7,7 +7,6 @@ import contextlib
 import logging
 import time
 from collections.abc import Iterable
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from agents.common.ipc import errors
@@ -19,6 +18,7 @@ from crm.cib import xml
 from crm.cib.brief import brief
 from crm.core.controller.status import ForgetOperation, ForgetResource, Lock, Operation, Update
 from crm.daemon.auth import access, accounts, console_certificate, logins
+from crm.daemon.auth.console_place import ConsolePlace
 from crm.daemon.auth.sessions import InvalidTokenError, Kind, Sessions, Token
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.gateway import issue_certificate
@@ -55,6 +55,7 @@ class ConsoleMethods(NodeMethods):
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
+        self._place = ConsolePlace(node.settings.api_socket.parent)
         self._sessions = Sessions()
         self._attempts = logins.Attempts()
         self._named, self._nameless = Hub(), Hub()
@@ -71,7 +72,7 @@ class ConsoleMethods(NodeMethods):
         if not isinstance(hosts, list) or not all(isinstance(host, str) for host in hosts):
             raise ApiError(errors.BAD_REQUEST, "console.start: parameter hosts: expected a list of names")
         settings = self.node.settings
-        self._place.write_text(call.text("url", "") or "", encoding="utf-8")
+        self._place.remember(call.text("url", "") or "", call.peer.pid)
         text = await self._certificate(hosts)
         return {"node": settings.node_name, "cluster": settings.cluster, "credentials": text}
 
@@ -222,19 +223,8 @@ class ConsoleMethods(NodeMethods):
         return {}
 
     async def peer_url(self, params: dict[str, Any]) -> str:
-        """Return the address of this node's console; empty when the console has never run."""
-        try:
-            return self._place.read_text(encoding="utf-8")
-        except OSError:
-            return ""
-
-    @property
-    def _place(self) -> Path:
-        """File with the console's address.
-
-        The daemon needs it after a restart, since the console does not restart with it.
-        """
-        return self.node.settings.api_socket.with_name("console.url")
+        """Return the address of this node's console; empty when the console does not run."""
+        return self._place.url()
 
     async def _urls(self) -> dict[str, str]:
         found = {self.node.settings.node_name: await self.peer_url({})}
