@@ -108,9 +108,17 @@ class Site:
         return "It needs an empty disk that all nodes see." if way is DISK else "It needs no third machine."
 
 
+def _remedy_for(agent: str) -> str:
+    if agent.startswith("fence_vigil_"):
+        return "upgrade Vigil"
+    # Debian 13 and RHEL have a package for each agent. There, all of them together need gigabytes.
+    own = agent.replace("fence_", "fence-agents-").replace("_", "-")
+    return f"install the package {own}, or fence-agents if your system has no such package"
+
+
 def _obstacles(way: Way, machine: Machine) -> Iterator[str]:
     if way.agent and way.agent not in machine.agents:
-        yield f"{way.agent} is missing; {'upgrade Vigil' if way.is_rented else 'install the package fence-agents'}"
+        yield f"{way.agent} is missing; {_remedy_for(way.agent)}"
     if not way.uses_watchdogs:
         return
     if machine.corosync:

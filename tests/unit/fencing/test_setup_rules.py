@@ -146,3 +146,12 @@ def test_a_daemon_that_has_started_without_tls_can_reach_an_arbiter(tmp_path: Pa
     command = [sys.executable, "-c", LATE_TLS, str(tmp_path), str(certificates.add_cluster(tmp_path, "web"))]
     ended = subprocess.run(command, capture_output=True, text=True, check=False)
     assert ended.stdout == "vote\n", ended.stderr
+
+
+@pytest.mark.parametrize(
+    ("way", "remedy"),
+    [("vmware", "package fence-agents-vmware-rest, or"), ("plug", "upgrade Vigil"), ("aws", "upgrade Vigil")],
+)
+def test_a_missing_agent_is_named_with_the_package_that_has_it(way: str, remedy: str) -> None:
+    (obstacle,) = Site("web", "a", dict.fromkeys("ab", Machine())).obstacles(ways.WAYS[way])
+    assert remedy in obstacle
