@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -65,7 +66,7 @@ def log(path: Path, text: str, clock: Clock) -> None:
 
 def write(path: Path, text: str) -> None:
     """Replace a file. A power cut leaves the old or the new one, and the new one after this has returned."""
-    path = path.resolve()
+    path = Path(os.path.realpath(path))  # For a loop of links, `Path.resolve` raises an error that is no OSError.
     mode = path.stat().st_mode & 0o777 if path.exists() else path.parent.stat().st_mode & 0o640
     temporary = f"pgsql_tmp.{path.name}"  # pg_basebackup and pg_rewind skip files with this prefix.
     durable.write_atomically(path, text.encode("utf-8", "surrogateescape"), mode=mode, temporary=temporary)
