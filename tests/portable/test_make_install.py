@@ -74,6 +74,9 @@ def test_a_fresh_clone_leads_to_the_web_page_of_the_tutorial(release: int, tmp_p
         beta.type("crm --force cluster stop")
         alpha.wait(lambda: alpha.online() == {"alpha"}, "beta is still online", LIMIT_S)
         assert "no other node is online" in shell(alpha, as_carol(ON_FIRST)).stderr
+        alpha.write(f"{CLONE}/install/dist", "#!/bin/sh\nexit 1\n", 0o755)
+        assert "the build has failed" in online(alpha, f"{as_carol(ON_FIRST)} ALONE=yes 2>&1 || true")
+        assert alpha.online() == {"alpha"}
         beta.type("crm cluster start")
         alpha.wait(lambda: alpha.online() == set(ADDRESSES), "beta is missing", LIMIT_S)
         protect_and_cut_the_power(alpha, beta, router, tmp_path)
