@@ -36,6 +36,7 @@ import signal
 import sys
 import time
 
+from agents.common.linux.process_start import start_time
 from agents.common.linux.syscalls import pidfd_open, pidfd_send_signal
 from agents.common.process import cpu_weight
 from agents.common.process.config_option import config_option
@@ -321,16 +322,6 @@ def process_in(pid_file: str) -> int:
     except (OSError, ValueError):
         return 0
     return pid if pid > 1 and start_time(pid) == started else 0
-
-
-def start_time(pid: int) -> str:
-    """Return the start time of a process in the kernel's ticks; empty when it has ended or is a zombie."""
-    try:
-        with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:  # noqa: PTH123
-            fields = file.read().rpartition(")")[2].split()
-    except OSError:
-        return ""
-    return "" if fields[0] in ("Z", "X") else fields[19]
 
 
 def say(text: str, level: str = "INFO") -> None:

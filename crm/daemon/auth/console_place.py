@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from crm.daemon.supervisor import start_time
+from agents.common.linux.process_start import start_time
 
 
 class ConsolePlace:

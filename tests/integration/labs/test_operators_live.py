@@ -16,7 +16,7 @@ import pytest
 from harness import Cluster, wait_for
 
 from agents.common.ipc.errors import ApiError
-from crm.daemon.supervisor import start_time
+from agents.common.linux.process_start import start_time
 from crm.shell.lab.configuration import check
 
 pytestmark = pytest.mark.integration
