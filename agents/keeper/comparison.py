@@ -60,4 +60,7 @@ class Comparison:
         if self._since_s is None and any(each.running for each in others):
             self._since_s = now_s
         patient = self._since_s is not None and now_s < self._since_s + PATIENCE_S
-        return known._replace(ahead=self._ahead, patient=patient, rising=any(each.rising for each in others))
+        # The last primary judges only after it has heard the standbys. A standby that got its score first would be
+        # promoted, and has neither the unlogged rows nor the lowered limits.
+        rising = any(each.rising or (each.unready and not has_led) for each in others)
+        return known._replace(ahead=self._ahead, patient=patient, rising=rising)

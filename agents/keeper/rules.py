@@ -101,7 +101,8 @@ class Knowledge(NamedTuple):
     `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair. `outranked`: the
     database has to go on from another copy. `replaceable`: another copy is fit for a promotion. `voters`: the other
     nodes that run a sound copy, and can answer a ballot. `ahead`: the furthest position of the copies with which
-    this one is compared. `patient`: it still waits for them. `rising`: one of them may get further.
+    this one is compared. `patient`: it still waits for them. `rising`: one of them may get further, or
+    the last primary has not judged its own copy yet.
     """
 
     record: ReplicationRecord | None

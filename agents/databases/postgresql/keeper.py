@@ -42,6 +42,8 @@ from agents.sdk import AgentFailure, NotInstalled, State
 
 RESUME_S: Final = 5.0
 """Time for the cluster to act when its primary has come back as a standby. In maintenance it does not."""
+COMPARE_S: Final = 10.0
+"""Time for which the start of a primary that stays shut down waits for the comparison with its standbys."""
 
 
 class Keeper(DatabaseKeeper):
@@ -54,6 +56,7 @@ class Keeper(DatabaseKeeper):
         self._instance = Instance(server)
         self._promotion = Promotion(server, cluster, self._instance)
         self._promoted = False
+        self._began_s = self._clock.steady_s()
         self._writable_s = 0.0
         self._upkeep = ConfigSync(server)
         self._logical = LogicalSlots(server)
@@ -71,8 +74,13 @@ class Keeper(DatabaseKeeper):
         self._try_round()
         if self._instance.failure:
             self._show()
-        if self._refusal or not self._instance.is_starting:
+        if self._refusal or not (self._instance.is_starting or self._awaits_score()):
             self._give_verdict()
+
+    def _awaits_score(self) -> bool:
+        """Return whether the start has to go on. If it ended without a score, the cluster would promote a standby."""
+        is_comparing = self._told is not None and self._told[1] is Condition.RECOVERING
+        return self._instance.is_resting and is_comparing and self._clock.steady_s() < self._began_s + COMPARE_S
 
     def _look(self, *, examine: bool = True) -> tuple[View, Knowledge]:
         unwanted = False

@@ -25,6 +25,7 @@ SECRET = "CREATE TABLE orders AS SELECT 'BY-' || 'HAND' AS name"
 def impatient(monkeypatch):
     monkeypatch.setattr(replay, "STALL_S", 2)
     monkeypatch.setattr(keeper, "RESUME_S", 1)
+    monkeypatch.setattr(keeper, "COMPARE_S", 60)
     monkeypatch.setattr(promotion, "ARCHIVE_S", 1)
     monkeypatch.setattr(instance, "START_S", 60)
 
@@ -48,9 +49,13 @@ def test_unlogged_tables_and_lowered_limits_survive_adoption_and_restart():
         for node in pair:
             node.configure(*(f"{name} = {30 if 'conn' in name or 'locks' in name else 4}" for name in LIMITS))
         pair.stop()
-        for node in pair:
-            node.start()
-        pair.until(lambda: n1.condition == n2.condition == "entitled")
+        n2.start()
+        pair.until(lambda: n2.condition != "recovering")
+        (verdict := n1.home / "verdict").unlink()
+        n1.start()
+        pair.until(verdict.exists)
+        assert n1.condition == "entitled", "its start has ended without a score, so the standby would be promoted"
+        pair.until(lambda: n2.condition == "entitled")
         assert not n1.says("SELECT 1"), "it runs before its promotion"
         n1.promote()
         pair.whole()

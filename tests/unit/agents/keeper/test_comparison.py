@@ -45,6 +45,11 @@ def test_after_an_ordinary_boot_the_last_primary_is_entitled_at_once(lsn):
     assert Keeper("n1", copy_at(500)).hears(report_of("n2", copy_at(lsn))) is Condition.ENTITLED
 
 
+def test_the_last_primary_does_not_wait_for_a_standby_that_waits_for_it():
+    waiting = report_of("n2", copy_at(500), report=RUNNING._replace(unready=True))
+    assert Keeper("n1", copy_at(500)).hears(waiting) is Condition.ENTITLED
+
+
 def test_a_primary_that_still_replays_is_not_old():
     assert Keeper("n1", copy_at(500, rereading=True)).hears(report_of("n2", copy_at(600))) is Condition.RECOVERING
 
@@ -60,8 +65,9 @@ def test_the_checkpoint_of_a_shutdown_is_no_difference():
         ("n1", report_of("n2", copy_at(400, rereading=True))),
         ("n2", report_of("n1", Copy("db"))),
         ("n2", report_of("n1", copy_at(600))),
+        ("n2", report_of("n1", copy_at(500), report=RUNNING._replace(unready=True))),
     ],
-    ids=["the standby replays", "the primary starts", "the primary has more"],
+    ids=["the standby replays", "the primary starts", "the primary has more", "the primary still compares"],
 )
 def test_a_copy_waits_for_the_other_one_but_not_for_ever(me, other):
     keeper = Keeper(me, copy_at(500))
