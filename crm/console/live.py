@@ -130,8 +130,8 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
         with without_collection():
             status = read(cib, overview, int(time.time()))
             # The policy engine's model of the cluster refers to itself, and several of them would wait to be collected.
-            # No collection has made it old, so the pages and the earlier status need no search.
-            gc.collect(1)
+            # This one is still young. Those of the pages have become old, and go with each reading of the whole status.
+            gc.collect(1 if names else 2)
         if names and known is not None:
             return replace(known, status=merged(known.status, status))
         return Snapshot(
