@@ -109,11 +109,11 @@ def test_a_page_has_the_tree_a_next_page_and_copy_buttons_from_its_own_host(cons
     page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
     page.context.grant_permissions(["clipboard-read", "clipboard-write"])
     page.goto(f"{console}/manual/")
-    page.locator(".sidebar-tree").get_by_role("link", name="How placement works").click()
+    page.locator(".sidebar-tree").get_by_role("link", name="Choose where services run").click()
     page.locator("#ask-the-cluster .copybtn").click()
     assert page.evaluate("navigator.clipboard.readText()") == "crm why web"
     page.locator(".next-page").click()
-    expect(page.locator(".prev-page")).to_contain_text("How placement works", timeout=LIMIT_MS)
+    expect(page.locator(".prev-page")).to_contain_text("Choose where services run", timeout=LIMIT_MS)
     assert errors == [] and [url for url in requests if not url.startswith(console)] == []
 
 

@@ -142,7 +142,8 @@ def test_a_udp_service_has_no_green_tick_until_a_command_checks_it(site):
             page.goto("/configuration/start")
             press(page, "Protect an application")
             ip = f"{site.lab.lab.service_address}"[:-1] + "7"
-            fill(page, {"Units": "radius radius-sum.timer", "Address": ip, "Check": check})
+            command = check and f"{check} {ip}"  # Only a command that names the address counts as a client.
+            fill(page, {"Units": "radius radius-sum.timer", "Address": ip, "Check": command})
             press(page, "Show the plan", "Commit")
             expect(page.get_by_role("heading", level=1)).to_contain_text(heading)
             look(page, f"service-udp-protected-{check}")

@@ -83,7 +83,9 @@ class Rented:
         found = set()
         for pid in self.lab.ask("pids", node=node)["pids"]:
             with suppress(OSError):
-                if Path(f"/proc/{pid}/comm").read_text().strip() == name:
+                words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").split("\0")
+                # The checks of a spare run `nginx -t`, which serves nobody. A process that is ending has no words.
+                if Path(f"/proc/{pid}/comm").read_text().strip() == name and "-t" not in words and any(words):
                     found.add(pid)
         return found
 
