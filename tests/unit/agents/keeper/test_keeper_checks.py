@@ -69,6 +69,12 @@ def test_a_decision_names_the_record_the_own_copy_and_the_others():
     )
 
 
+def test_a_loop_of_symbolic_links_is_an_error_of_the_file(tmp_path):
+    (tmp_path / "conf").symlink_to("conf")
+    with pytest.raises(OSError, match="Too many levels of symbolic links"):
+        files.write(tmp_path / "conf" / "pg_hba.conf", "")
+
+
 def test_decisions_do_not_hide_the_last_error_of_a_server(tmp_path):
     log = tmp_path / "log"
     log.write_text("FATAL: no room\n")
