@@ -103,9 +103,20 @@ class Order:
         databases.check_starts(data, data.state.nodes)
         lowers = databases.lowers_limit(target, name, self.timeout_s, self.shell.warn)
         databases.check_settings(target, name)
+        # MariaDB's keepers, and those of early releases, report no settings.
+        reporting = databases.sights(target, data)
+
+        def prove(run: Run) -> Report:
+            left = databases.not_in_force(run.target, name, reporting)
+            primaries = databases.one(state_of(run.target), name).primaries
+            # A standby rightly keeps a limit that only its own files lower, so it fails no restart.
+            failures = tuple(left.pop(node.name) for node in primaries if node.name in left)
+            advice = (f"To try again:  crm database restart {name}",) if failures else ()
+            return Report((), (*failures, *advice), remaining=tuple(left.values()))
+
         work = _work(data, f"restart {name}", f"asked to restart {name}", *self._restarts(data, lowers=lowers))
         cost = f"With replication=strict, commits wait while a server of {name} is down, also after a failed start."
-        return replace(work, questions=(cost,) if data.needs_standby and len(data.standbys) == 1 else ())
+        return replace(work, questions=(cost,) if data.needs_standby and len(data.standbys) == 1 else (), proof=prove)
 
     def _restarts(self, data: Copies, *, lowers: bool) -> Iterator[Action]:
         """Yield the actions. They need no undo, because an interrupted restart starts its server again."""

@@ -51,6 +51,8 @@ LONG_WRITE_S: Final = 3
 """Age of an open write from which a switchover asks."""
 ORDER_S: Final = 120.0
 """Time for a keeper to begin a new copy."""
+REPORT_S: Final = 30.0
+"""Time for a keeper to report the settings of a server that has just started."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,6 +229,32 @@ def check_settings(target: Target, resource: str) -> None:
                 f"{data.name} would not start on {row.node} with {', '.join(fatal)}; its log says why. "
                 "Nothing was restarted"
             )
+
+
+def not_in_force(target: Target, resource: str, nodes: Iterable[str], limit_s: float = REPORT_S) -> dict[str, str]:
+    """Return a sentence for each of these nodes whose server is not known to use the settings in its files.
+
+    A report may be from before a restart, so this waits for a better one.
+    """
+    found: dict[str, str] = {}
+    names = sorted(nodes)
+
+    def look() -> str:
+        data = one(state_of(target), resource)
+        told, wanted = sights(target, data), replica_status.checksum(data.parameters.get(SETTINGS, ""))
+        found.clear()
+        for node in names:
+            own = told.get(node, ReplicaStatus())
+            if own.applied != wanted:
+                found[node] = f"{data.name} on {node} has not reported its settings"
+            elif own.pending:
+                found[node] = f"{data.name} on {node} still needs a restart for {', '.join(own.pending)}"
+            elif own.lowers:
+                found[node] = f"{data.name} on {node} keeps a higher limit than its files have, such as max_connections"
+        return ", ".join(found)
+
+    catching_up.wait(look, limit_s)
+    return found
 
 
 # --- a new copy -------------------------------------------------------------------------------------------------------

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from types import SimpleNamespace
 
 import pytest
 from lxml import etree
@@ -23,6 +24,8 @@ from crm.admin.verbs.resources import state_in
 from crm.forecast.review import problems
 from crm.policy import inject
 from crm.shell.commands.database import describe
+from crm.shell.database_work import Order
+from crm.workflows.driver.plan import Run
 
 
 def data(*given, **parameters):
@@ -85,6 +88,35 @@ def test_a_restart_waits_until_the_primary_has_seen_the_settings(monkeypatch):
         databases.lowers_limit(paper, "data", 0)
     seen["n1"] = ReplicaStatus(lowers=True, applied=checksum("max_connections=60"))
     assert databases.lowers_limit(paper, "data", 0)
+
+
+@pytest.mark.parametrize(
+    ("report", "words"),
+    [
+        (None, "has not reported"),
+        (ReplicaStatus(), "has not reported"),
+        (ReplicaStatus(applied=checksum("jit=on")), "has not reported"),
+        (ReplicaStatus(applied=checksum(""), pending=("shared_buffers",)), "needs a restart for shared_buffers"),
+        (ReplicaStatus(applied=checksum(""), lowers=True), "keeps a higher limit"),
+    ],
+)
+def test_settings_count_as_in_force_only_after_a_current_report(monkeypatch, report, words):
+    seen = {"n1": ReplicaStatus(applied=checksum(""))} | ({"n2": report} if report else {})
+    monkeypatch.setattr(databases, "sights", lambda *_: seen)
+    [(node, sentence)] = databases.not_in_force(database(), "data", ["n1", "n2"], 0).items()
+    assert node == "n2" and words in sentence
+    assert databases.not_in_force(database(), "data", ["n1"], 0) == {}
+
+
+@pytest.mark.parametrize(("behind", "fails"), [("n1", True), ("n2", False)])
+def test_a_restart_fails_if_the_primary_keeps_its_former_settings(monkeypatch, behind, fails):
+    paper, good = database(), ReplicaStatus(applied=checksum(""))
+    monkeypatch.setattr(databases, "sights", lambda *_: {"n1": good, "n2": good, behind: good._replace(lowers=True)})
+    monkeypatch.setattr(databases.catching_up, "wait", lambda obstacle, *_: obstacle())
+    work = Order(SimpleNamespace(warn=print), "data", 0).restart(paper, Configuration(paper.cib))
+    report = work.proof(Run(paper, "crm", print))
+    assert (bool(report.failures), bool(report.remaining)) == (fails, not fails)
+    assert f"on {behind} keeps a higher limit" in (*report.failures, *report.remaining)[0]
 
 
 def test_a_failed_start_ends_the_wait_for_a_standby_with_its_reason():
