@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Final
 
 from agents.common.secrecy import covered
 from crm.admin.commands.costs import Problem
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
 Planner = Callable[["Target", Configuration], Work]
 """Asks the nodes, and changes the configuration to what it will be. It changes nothing else."""
+PLANS: Final = 5
+"""Maximum number of plans for one review, while others change the configuration."""
 
 
 @dataclass
@@ -124,12 +126,17 @@ def _review(shell: Shell, plan: Planner, judged: Collection[Problem] = ()) -> _R
     session = shell.live
     if shell.pending is not None and shell.pending.changed:
         raise ShellError("this changes the nodes at once; first commit your edits")
-    configuration = Configuration(session.query_cib())
-    work = plan(session, configuration)
-    problems = tuple(each for each in changes.problems_of(shell, configuration) if each.code not in work.settled)
-    changes.judge(shell, [each for each in problems if each not in judged], force=shell.force)
-    driver.check_commit(session, configuration.base, configuration.root)
-    return _Reviewed(work, configuration, problems)
+    # A plan asks the nodes, which takes seconds. The cluster edits its configuration itself, too, such as DRBD's bans.
+    for _ in range(PLANS):
+        configuration = Configuration(session.query_cib())
+        work = plan(session, configuration)
+        problems = tuple(each for each in changes.problems_of(shell, configuration) if each.code not in work.settled)
+        changes.judge(shell, [each for each in problems if each not in judged], force=shell.force)
+        with suppress(driver.OutdatedPlanError):
+            driver.check_commit(session, configuration.base, configuration.root)
+            return _Reviewed(work, configuration, problems)
+        judged = (*judged, *problems)
+    raise driver.OutdatedPlanError
 
 
 def _preview(dialog: Dialog, found: _Reviewed) -> None:

@@ -234,6 +234,34 @@ def test_no_node_changes_if_the_daemon_would_refuse_the_edit(monkeypatch, capsys
     assert "permission denied" in capsys.readouterr().err
 
 
+def with_bans_that_end(monkeypatch, count):
+    """Return a cluster that deletes one of the service's bans just before each check of an edit, as DRBD's are."""
+    bans = (f"\nlocation ban{number} shop -inf: n1" for number in range(count))
+    cluster = Cluster(monkeypatch, KINDS["unprotect shop.service"] + "".join(bans))
+    answer = cluster.read
+
+    def read(method, params):
+        if method == "cib.check" and cluster.cib.xpath("//rsc_location"):
+            DocumentTarget(cluster.cib).call("cib.apply", operation="delete", xpath="//rsc_location[1]")
+        return answer(method, params)
+
+    cluster.read = read
+    return cluster
+
+
+@pytest.mark.parametrize("count", [1, run_workflow.PLANS - 1])
+def test_a_plan_is_made_again_if_the_cluster_edits_the_configuration_meanwhile(monkeypatch, count):
+    cluster = with_bans_that_end(monkeypatch, count)
+    assert crm("--force unprotect shop.service") == 0
+    assert not cluster.cib.xpath("//primitive[@id='shop']")
+
+
+def test_no_node_changes_while_the_configuration_keeps_changing(monkeypatch, capsys):
+    cluster = with_bans_that_end(monkeypatch, run_workflow.PLANS)
+    assert crm("--force unprotect shop.service") == 1 and not cluster.changes
+    assert "the configuration has changed meanwhile" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("line", [*KINDS, "database restart db", "database restore db --cancel"])
 def test_a_preview_asks_nothing_and_changes_nothing(monkeypatch, capsys, line):
     cluster = Cluster(monkeypatch, KINDS.get(line, DATABASE))
