@@ -28,7 +28,7 @@ NODES = ("n1", "n2")
 FOLLOWS = "follows"
 """Marks a clone whose primary has to be beside another service, and so has no switchover of its own."""
 _IN_PAGE = re.compile(
-    r"^```(?:crm|cluster)\n(?P<block>.*?)^```|load update - <<'?END'?\n(?P<input>.*?)^ *END$"
+    r"^```(?:crm|statements)\n(?P<block>.*?)^```|load update - <<'?END'?\n(?P<input>.*?)^ *END$"
     r"|^ *crm configure (?P<line>(?:primitive|clone) [^\n]*)|^ *crm script run (?P<wizard>[^\n]*)",
     re.DOTALL | re.MULTILINE,
 )

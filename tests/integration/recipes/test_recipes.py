@@ -181,7 +181,7 @@ def test_nginx_proxies_crosswise_whose_process_is_checked(room: Room, tmp_path: 
     for node in room.lab.nodes:
         room.on(node, "nginx -s stop")
     kept = [line for line in re.split(r"\n(?! )", imported) if "chk_nginx" not in line]
-    room.begin("\n".join(kept) + here(block("nginx-proxies.md", "cluster")))
+    room.begin("\n".join(kept) + here(block("nginx-proxies.md", "statements")))
     room.wait(lambda: room.outside.ask(f"http://{FIRST}/") == "proxy\n", "the cluster has started nginx")
     room.on("n1", "nginx -s stop")
     room.wait(lambda: room.owned({FIRST}, {SECOND}) and room.outside.ask(f"http://{FIRST}/") == "proxy\n", "it is back")
