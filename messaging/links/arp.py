@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import os
 import socket
 import struct
 from collections.abc import Iterator
@@ -18,7 +19,10 @@ from typing import Protocol
 ARP = 0x0806
 _PACKET = struct.Struct(">HHBBH6s4s6s4s")
 _ETHERNET, _IPV4, _REQUEST, _REPLY = 1, 0x0800, 1, 2
-_SIOCGIFADDR = 0x8915
+_SIOCGIFADDR, _SIOCGARP = 0x8915, 0x8954
+_ENTRY = struct.Struct("@H2x4s8x2x6s8xi16x16s")
+"""`struct arpreq` of arp(7): family and address, hardware address, flags and interface."""
+_COMPLETE = 0x2
 _EVERYBODY = b"\xff" * 6
 
 SOLICITATION, ADVERTISEMENT = 135, 136
@@ -42,12 +46,15 @@ class Asker(Protocol):
     def close(self) -> None: ...
 
 
-def opened(interface: str, version: int) -> Asker:
+def opened(interface: str, version: int, *, unicast_first: bool = False) -> Asker:
     """Return an asker for addresses of this IP version.
+
+    `unicast_first`: the first ARP request goes to the hardware address that the kernel knows, if there is one. Further
+    requests are broadcasts, because the owner may have changed.
 
     Raise OSError if the interface is gone, and PermissionError without the right to ask.
     """
-    return ArpAsker(interface) if version == 4 else NeighbourAsker(interface)
+    return ArpAsker(interface, unicast_first=unicast_first) if version == 4 else NeighbourAsker(interface)
 
 
 # --- IPv4
@@ -72,8 +79,9 @@ def answered(packet: bytes, own_hardware: bytes) -> str:
 
 
 class ArpAsker:
-    def __init__(self, interface: str) -> None:
+    def __init__(self, interface: str, *, unicast_first: bool = False) -> None:
         self._interface = interface
+        self._is_unicast_next = unicast_first
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ARP))
         self._socket.setblocking(False)
         try:
@@ -90,8 +98,10 @@ class ArpAsker:
 
     def ask(self, address: str) -> None:
         packet = request(self._hardware(), _address_towards(address, self._interface), address)
+        known = _known_hardware(address, self._interface) if self._is_unicast_next else None
+        self._is_unicast_next = False
         with contextlib.suppress(OSError):
-            self._socket.sendto(packet, (self._interface, ARP, 0, 0, _EVERYBODY))
+            self._socket.sendto(packet, (self._interface, ARP, 0, 0, known or _EVERYBODY))
 
     def answers(self) -> Iterator[str]:
         hardware = self._hardware()
@@ -102,6 +112,15 @@ class ArpAsker:
 
     def _hardware(self) -> bytes:
         return bytes(self._socket.getsockname()[4])
+
+
+def _known_hardware(address: str, interface: str) -> bytes | None:
+    """Return the hardware address that the kernel's table of neighbours has for an address."""
+    question = _ENTRY.pack(socket.AF_INET, socket.inet_aton(address), b"", 0, os.fsencode(interface))
+    with contextlib.suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        _, _, hardware, flags, _ = _ENTRY.unpack(fcntl.ioctl(probe, _SIOCGARP, question))
+        return bytes(hardware) if flags & _COMPLETE else None
+    return None
 
 
 def _address_towards(address: str, interface: str) -> str:

@@ -7,8 +7,11 @@ services on one network, again and again. Its calls block, so they belong in a t
 A machine is a gateway while a route names it. If there is no gateway, or none answers, the other members and the
 neighbours show whether the cable works.
 
-Each question is a broadcast, and a switch with ARP inspection disables a port that sends too many. So the probe asks
-one machine at a time, and begins with the one that has answered last.
+A switch with ARP inspection disables a port that sends too many questions. So the probe asks one machine at a time,
+and begins with the one that has answered last.
+
+The first question of a check is no broadcast. On a backup that still runs keepalived, the interface of a virtual
+hardware address would answer a broadcast, too. The switches would then send the master's traffic to the backup.
 """
 
 from __future__ import annotations
@@ -142,7 +145,8 @@ class InterfaceProbe:
         with contextlib.ExitStack() as stack:
             versions = {each.version for each in asked}
             askers = {
-                each: stack.enter_context(contextlib.closing(arp.opened(self._interface, each))) for each in versions
+                each: stack.enter_context(contextlib.closing(arp.opened(self._interface, each, unicast_first=True)))
+                for each in versions
             }
             sockets = select.poll()
             for asker in askers.values():

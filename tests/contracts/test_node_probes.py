@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 import sys
 from collections.abc import Iterator
@@ -134,6 +135,28 @@ def test_a_member_forgets_a_silent_gateway_when_its_route_is_deleted(network: Na
     neighbour = "ip neighbour replace 192.0.2.2 lladdr 02:00:00:00:00:02 dev d0 nud stale"
     changes = (f"{far} ip address del 192.0.2.254/24 dev far", f"{neighbour}; ip route del default")
     assert python(network, WITNESS, *changes) == ["sees", "blind", "sees"]
+
+
+@pytest.mark.parametrize("change", ["true", "ip route del default"], ids=["gateway", "member"])
+def test_no_question_makes_a_backup_send_from_its_virtual_hardware_address(
+    network: Namespace, far: str, change: str
+) -> None:
+    network.run(f"{far} ip link add link far name vrrp.3 address 00:00:5e:00:02:03 type macvlan")
+    network.run(f"{far} ip link set vrrp.3 addrgenmode none; {far} ip link set vrrp.3 up; {change}")
+    network.run(f"{far} sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.vrrp/3.rp_filter=0")
+    real = json.loads(network.run(f"{far} ip -j link show far"))[0]["address"]
+
+    def check_with(hardware: str) -> tuple[list[str], int]:
+        """Return the questions of three checks, and all ARP replies of the virtual interface."""
+        for host in (2, 254):
+            network.run(f"ip neighbour replace 192.0.2.{host} lladdr {hardware} dev d0 nud permanent")
+        questions = [each.split()[-1] for each in python(network, INTERFACE, "true", "true", "true")]
+        sent = json.loads(network.run(f"{far} ip -s -j link show vrrp.3"))[0]["stats64"]["tx"]["packets"]
+        return questions, sent
+
+    assert check_with(real) == (["1", "1", "1"], 0)
+    # After a change of the hardware, the second question is a broadcast and finds the machine.
+    assert check_with("02:00:00:00:00:99") == (["2", "2", "2"], 3)
 
 
 def test_neighbours_that_are_off_get_no_storm_of_broadcasts(network: Namespace, far: str) -> None:
