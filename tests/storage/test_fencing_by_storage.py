@@ -36,8 +36,9 @@ until [ -b /dev/sda ]; do sleep 1; done
 """
 SCSI = """
 primitive scsi stonith:fence_scsi meta provides=unfencing \\
-    params devices=/dev/sda pcmk_host_list="n1 n2" pcmk_delay_base="n1:900s;n2:0s"
+    params devices=/dev/sda pcmk_host_list="n1 n2" pcmk_delay_base="n1:900s;n2:30s"
 """
+"""n2 checks its own access right after a split. If it had lost it by then, it would stop `fs` and unfence itself."""
 PILL = """
 primitive pill stonith:fence_vigil_sbd params pcmk_host_list="n1 n2"
 property stonith-timeout=300s
