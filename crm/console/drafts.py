@@ -113,9 +113,9 @@ class Examined:
 
     @property
     def effects(self) -> frozenset[str]:
-        """A fingerprint of each step and question. They may change with the state of the cluster."""
+        """A fingerprint of each step, action and question. They may change with the state of the cluster."""
         steps = self.plan.steps if self.plan else ()
-        work = (*self.work.steps, *self.work.questions) if self.work else ()
+        work = self.work.terms if self.work else ()
         return frozenset(xml.digest(repr(each).encode())[:16] for each in (*steps, *work))
 
     @property

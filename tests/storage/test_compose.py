@@ -164,7 +164,7 @@ def give_back(rig: Rig, customer: Customer) -> None:
         rig.each("find /etc/systemd/system /var/lib/vigil-compose -name '*shop*'; mount | grep drbd || :") == [""] * 2
     )
     customer.address = f"10.77.0.{home[1]}"
-    rig.off(home)
+    cut_power(rig, home)  # A late fencing would switch the machine off again.
     rig.boot(home)
     assert customer.find_server() == home
 

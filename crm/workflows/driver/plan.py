@@ -99,10 +99,14 @@ class Work:
     def only_edits(self) -> bool:
         return not self.actions and self.proof is None
 
+    @property
+    def terms(self) -> frozenset[str]:
+        """What a user agrees to: the costs and the actions. `steps` has sizes, which change while a service writes."""
+        return frozenset((*self.questions, *(each.text for each in self.actions)))
+
     def exceeds(self, agreed: Work) -> bool:
         """Return whether this plan has a cost or an action that an earlier one lacked."""
-        known = {*agreed.questions, *(each.text for each in agreed.actions)}
-        return not known.issuperset((*self.questions, *(each.text for each in self.actions)))
+        return not self.terms <= agreed.terms
 
     def perform(self, target: Target, client: str, tell: Tell = lambda _: None) -> Report:
         return driver.perform(self, Run(target, client, tell)) or Report(())

@@ -217,6 +217,20 @@ def test_the_console_undoes_a_refused_commit_too(monkeypatch, kind, typed):
     assert cluster.starters == {"n2"}
 
 
+def test_console_and_shell_ask_again_for_a_new_action_or_cost_but_not_for_grown_data():
+    copy, stop = (Action(text, print, "") for text in ("Copy /srv/shop on n1.", "Stop shop."))
+    agreed = Work("shop", "crm protect shop", steps=("n1 copies /srv/shop (41.0 MB).",), actions=(copy,))
+    shown = drafts.Examined((), (), (), None, "", xml.empty(), work=agreed)
+    for change, asks in (
+        ({"steps": ("n1 copies /srv/shop (41.1 MB).",)}, False),
+        ({"actions": (copy, stop)}, True),
+        ({"questions": ("shop will stop.",)}, True),
+    ):
+        later = replace(agreed, **change)
+        assert later.exceeds(agreed) is asks
+        assert bool(replace(shown, work=later).effects - shown.effects) is asks
+
+
 def test_nothing_is_undone_if_somebody_else_has_made_the_same_edit(monkeypatch):
     def overtaken(cluster, change):
         assert crm(MACHINE) == 0
