@@ -1,6 +1,8 @@
 # `make help` lists the targets that people type: those with `##` in their rule.
-# Distributions compile Python with optimizations, version managers often do not: then everything takes a third longer.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
+# The first choice is the version that the packages bring. Its real path is needed, because other users run it in the labs.
+# The second is the distribution's Python, which is optimized. Without that, everything takes a third longer.
+PYTHON ?= $(shell python3.15 -c 'import ensurepip, os, sys; print(os.path.realpath(sys.executable))' 2>/dev/null || echo $(OTHER_PYTHON))
+OTHER_PYTHON = $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed

@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Final
 
-NEWEST: Final = {"GLIBC": "2.17", "GLIBCXX": "3.4.19", "CXXABI": "1.3.7", "GCC": "4.8.0"}
-"""The newest allowed versions of symbols: those of manylinux2014 (PEP 599)."""
+NEWEST: Final = {"GLIBC": "2.26", "GLIBCXX": "3.4.19", "CXXABI": "1.3.7", "GCC": "4.8.0"}
+"""The newest allowed versions of symbols: those of manylinux2014 (PEP 599), and the glibc that lxml needs."""
 OF_THE_SYSTEM: Final = re.compile(r"(lib(c|m|dl|rt|util|pthread|gcc_s|stdc\+\+)|ld-linux[-\w]*)\.so\.\d")
 """Libraries that the tree may take from the server: those of glibc and of the compiler."""
 MACHINES: Final = {"x86_64": "X86-64", "aarch64": "AArch64"}

@@ -1,6 +1,7 @@
 """Writes libraries.lock from pyproject.toml and constraints.txt:  python install/portable/lock.py
 
-The file has the SHA-256 of each wheel that the self-contained packages take, for both architectures.
+The file has the SHA-256 of each wheel that the self-contained packages take, for both architectures. Run the
+script with the packages' version of Python, because that chooses among the lines of constraints.txt.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ def wheels(machine: str) -> list[dict[str, Any]]:
     with tempfile.TemporaryDirectory() as unused:
         command = (
             *(sys.executable, "-m", "pip", "install", "--quiet", "--dry-run", "--report=-", f"--target={unused}"),
-            *(f"--platform=manylinux2014_{machine}", f"--platform=manylinux_2_17_{machine}", "--only-binary=:all:"),
+            *(f"--platform=manylinux{each}_{machine}" for each in ("2014", "_2_17", "_2_26")),
+            "--only-binary=:all:",
             *(f"--python-version={version}", f"--constraint={ROOT / 'constraints.txt'}", *libraries),
         )
         return list(json.loads(subprocess.check_output(command))["install"])

@@ -25,7 +25,7 @@ PLATFORMS: Final = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 WANTED: Final = re.compile(r"bin/python3(\.\d\d)?$|lib/lib[^/]*\.so\.[\d.]+$|lib/python3\.\d\d/")
 UNWANTED: Final = re.compile(
     r"__pycache__|\.(pth|orig)$|libpython|/python3\.\d+/(config-|curses|ensurepip|idlelib|test/|tkinter|turtle)"
-    r"|/lib-dynload/(_curses|_tkinter|_uuid|readline|_test|_ctypes_test|_?xx)"
+    r"|/lib-dynload/(_curses|_tkinter|_uuid|_zstd|_remote_debugging|readline|_test|_ctypes_test|_?xx)"
 )
 OF_THE_SYSTEM: Final = {
     "ssl/certs": "/etc/ssl/certs",  # Debian, Ubuntu, SUSE

@@ -19,6 +19,8 @@ License:        Apache-2.0
 AutoReqProv:    no
 %if %{undefined staged}
 Requires:       %{interpreter}
+%else
+Requires:       libc.so.6(GLIBC_2.26)(64bit)
 %endif
 Requires:       libstdc++.so.6()(64bit), libpam.so.0()(64bit), (iproute or iproute2), /usr/sbin/useradd
 Recommends:     resource-agents, (fence-agents-all or fence-agents), rsync

@@ -32,7 +32,7 @@ Release: 1
 Summary: Has the names that the build and the package ask for
 License: none
 Provides: python3 gcc glibc-static glibc-devel-static rpm-build ca-certificates findutils gzip tar
-Provides: /bin/sh /usr/sbin/useradd iproute libstdc++.so.6()(64bit) libpam.so.0()(64bit)
+Provides: /bin/sh /usr/sbin/useradd iproute libstdc++.so.6()(64bit) libpam.so.0()(64bit) libc.so.6(GLIBC_2.26)(64bit)
 %description
 %files
 """

@@ -32,6 +32,8 @@ from typing import TypeVar
 
 from rig_image import call, pack_changes
 
+from agents.common.linux.syscalls import pidfd_open, pidfd_send_signal
+
 T = TypeVar("T")
 
 MACHINES = ("n1", "n2", "n3")
@@ -132,7 +134,7 @@ class Rig:
 
     def serve(self, owner: str) -> None:
         """Be the power switch: carry out the requests of `fence_rig`, one after the other."""
-        watched = [os.pidfd_open(int(owner))] if int(owner) else []
+        watched = [pidfd_open(int(owner))] if int(owner) else []
         with socket.create_server(SWITCH) as server:
             while select.select([server, *watched], [], [])[0] == [server]:
                 client, (address, _) = server.accept()
@@ -387,8 +389,8 @@ def _tsc_khz() -> int:
 
 def _kill(pid: int) -> None:
     """Kill a process, and wait until all its threads have ended."""
-    with contextlib.suppress(ProcessLookupError), os.fdopen(os.pidfd_open(pid)) as process:
-        signal.pidfd_send_signal(process.fileno(), signal.SIGKILL)
+    with contextlib.suppress(ProcessLookupError), os.fdopen(pidfd_open(pid)) as process:
+        pidfd_send_signal(process.fileno(), signal.SIGKILL)
         select.select([process], [], [])
 
 

@@ -86,7 +86,8 @@ class Alerting:
         """Send a message about the health to one recipient. Return why that has failed; empty after a success."""
         sender = {"node": self._node.settings.node_name, "cluster": self._node.settings.cluster}
         event = AlertEvent(Kind.HEALTH, "", tuple({**variables, **sender}.items()))
-        answer = self._answers[id(event)] = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self._answers[id(event)] = answer
         self._perform(self.core.send(call, event, at_ms * 1000))
         return await asyncio.shield(answer)
 

@@ -266,7 +266,7 @@ def operation_changes(operation: Operation) -> bool:
 def describe(agent: AgentId) -> str:
     """Return the agent's meta-data."""
     fence = agent.standard == Standard.STONITH
-    actions = _FENCE_ACTIONS if fence else _OCF_ACTIONS
+    actions: tuple[str, ...] = _FENCE_ACTIONS if fence else _OCF_ACTIONS
     if agent.type == "Moving":
         actions = (*actions, "migrate_to", "migrate_from")
     texts = {name: f'<action name="{name}" timeout="20s"/>' for name in actions}

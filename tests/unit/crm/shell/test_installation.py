@@ -103,10 +103,10 @@ def test_pam_gets_the_rules_of_the_system(tmp_path: Path, present: str, before: 
 @pytest.mark.needs("gcc", "readelf")
 @pytest.mark.parametrize(
     ("option", "fault"),
-    [("-static", ""), ("-shared", "needs GLIBC_2.25"), ("-Wl,--no-as-needed,-lresolv", "needs libresolv.so.2")],
+    [("-static", ""), ("-shared", "needs GLIBC_2.30"), ("-Wl,--no-as-needed,-lresolv", "needs libresolv.so.2")],
 )
 def test_the_build_fails_for_a_program_that_an_old_linux_cannot_run(tmp_path: Path, option: str, fault: str) -> None:
-    source = b"#include <sys/random.h>\nint main(void) { char one; return getrandom(&one, 1, 0); }"
+    source = b"#define _GNU_SOURCE\n#include <unistd.h>\nint main(void) { return gettid(); }"
     subprocess.run(["gcc", "-xc", "-", option, "-o", tmp_path / "program"], input=source, check=True)
     audit = [sys.executable, ROOT / "install/portable/audit.py", tmp_path, platform.machine()]
     ran = subprocess.run(audit, capture_output=True, text=True)
