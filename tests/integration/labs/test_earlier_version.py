@@ -146,6 +146,8 @@ def unpack(made: LabCluster, release: str) -> Path:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
     subprocess.run(["tar", "-xC", folder], input=packed.stdout, check=True)
+    if release in RELEASES[:2]:
+        shutil.copy(STORED / "sitecustomize.py", folder)
     if (folder / "crm/warm").exists():  # The checkout's commands import this module if no warm process answers.
         (folder / "crm/shell/forkserver").mkdir()
         (folder / "crm/shell/forkserver/commands.py").write_text("from crm.warm.commands import main\n")
