@@ -79,7 +79,8 @@ def test_the_tarball_is_installed_upgraded_and_removed(dist: Path, tmp_path: Pat
 
 
 def test_pipx_gets_the_units_and_the_package_takes_its_place(dist: Path, tmp_path: Path) -> None:
-    wheel = [sys.executable, "-m", "pip", "wheel", "--quiet", "-c", "constraints.txt", "-w", tmp_path / "wheels"]
+    pip = [sys.executable, "-m", "pip", "--python", "/usr/bin/python3"]  # The server has Debian 12's Python.
+    wheel = [*pip, "wheel", "--quiet", "-c", "constraints.txt", "-w", tmp_path / "wheels"]
     subprocess.run([*wheel, "."], cwd=ROOT, check=True)
     with single(tmp_path, ROOTS[12]) as server:
         shutil.copytree(tmp_path / "wheels", server.path("/root/wheels"))
