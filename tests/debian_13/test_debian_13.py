@@ -68,7 +68,9 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
     wanted = [*project["project"]["dependencies"], *project["build-system"]["requires"]]
     wanted += [each for extra in ("aws", "hetzner") for each in project["project"]["optional-dependencies"][extra]]
     options = ["--python-version=3.13", "--only-binary=:all:", "-c", ROOT / "constraints.txt", "-d", folder]
-    subprocess.run([sys.executable, "-m", "pip", "download", "--quiet", *options, *wanted], check=True)
+    # pip chooses among the constraints by the Python that runs it. Debian 12's gets the same ones as Debian 13's.
+    pip = [sys.executable, "-m", "pip", "--python", "/usr/bin/python3"]
+    subprocess.run([*pip, "download", "--quiet", *options, *wanted], check=True)
     return folder
 
 

@@ -61,6 +61,6 @@ def test_every_acknowledged_change_survives_a_power_cut_of_all_machines() -> Non
         for configuration in rig.each("cibadmin -Q -o nodes"):
             assert recording.lost(changes, re.findall(r' name="([^"]+)"', configuration)) == []
         for secret in rig.each(PYTHON, READ_SECRET):
-            assert int(secret.rpartition("-")[2]) >= secrets[-1].number
+            assert int(re.findall(r"\d+", secret)[-1]) >= secrets[-1].number
         rig.each("test -s /var/lib/vigil/cib/cib.xml -a ! -e /var/lib/vigil/cib/damaged")
         assert disk_master(rig) in NODES
