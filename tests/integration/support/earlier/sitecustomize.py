@@ -1,4 +1,5 @@
 """Gives the first releases the functions that they expect of Python. conda-forge's builds lack them."""
+# These releases have no agents.common.linux.syscalls, so the banned names are needed here.
 # ruff: noqa: TID251
 
 import ctypes
