@@ -27,6 +27,7 @@ from crm.admin.editing.grammar import statements
 from crm.admin.editing.rollback import rolled_back
 from crm.admin.editing.undo import undone
 from crm.admin.verbs import values
+from crm.admin.verbs.commit_check import check_commit
 from crm.admin.verbs.secrecy import Secrets, marked_by
 from crm.admin.verbs.target import conditional_commit
 from crm.cib import ownership, xml
@@ -35,7 +36,6 @@ from crm.console.forms.entries import Entries
 from crm.console.forms.model import FieldError
 from crm.forecast.review import plan
 from crm.forecast.review.command import Review
-from crm.workflows.driver import driver
 from crm.workflows.driver.plan import Report, Tell, Work
 
 if TYPE_CHECKING:
@@ -221,7 +221,7 @@ def short_command(draft: Draft) -> str:
 def refusal_of(target: Target, cib: _Element, wanted: _Element) -> str:
     """Return why the daemon would refuse a change from this user; "" if it would accept it."""
     try:
-        driver.check_commit(target, cib, wanted)
+        check_commit(target, cib, wanted)
     except ApiError as error:
         return error.message
     return ""

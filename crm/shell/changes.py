@@ -18,13 +18,11 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from lxml import etree
 
-from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from crm.admin.commands.command import Author, Command
 from crm.admin.commands.costs import EVERYTHING, NOT_FORCED, PROBLEMS, Client, Kind, Problem, Stance, sentences
 from crm.admin.editing.configuration import Configuration, ConfigurationError
 from crm.admin.verbs import ended_restarts
-from crm.admin.verbs.documents import DocumentTarget
-from crm.cib import difference
+from crm.admin.verbs.commit_check import check_commit
 from crm.cib.report import Severity
 from crm.forecast.review.apply import apply, fresh_review
 from crm.shell import commit as committing
@@ -130,7 +128,7 @@ def dry_run(shell: Shell, configuration: Configuration) -> None:
     _check(shell, configuration, force=shell.force)
     if shell.session.live:
         found = Review(configuration.base, configuration.root)
-        _let_the_daemon_check(shell, found)
+        check_commit(shell.session, found.before, found.after)
         tell_steps(shell, found)
         _tell_no_effect(shell, found)
         _weigh(shell, found, ask=False)
@@ -206,23 +204,10 @@ def _preview(shell: Shell, found: Review, *, live: bool) -> None:
     from crm.forecast.review import preview
 
     if live:
-        _let_the_daemon_check(shell, found)
+        check_commit(shell.session, found.before, found.after)
     for line in preview.report(found.after, masked=not live, later=found.later, earlier=found.before):
         shell.say(line)
     _tell_no_effect(shell, found)
-
-
-def _let_the_daemon_check(shell: Shell, found: Review) -> None:
-    """Raise ApiError if the daemon would refuse the change. Only it knows the user's rights and `vigil.toml`."""
-    if not (steps := difference.steps(found.before, found.after)):
-        return
-    try:
-        shell.session.call("cib.check", steps=steps)
-    except ApiError as error:
-        if error.code != UNKNOWN_METHOD:
-            raise
-        # The daemon is of an earlier version. A copy makes those of its checks that need only the CIB.
-        DocumentTarget(found.before).call("cib.check", steps=steps)
 
 
 def _tell_no_effect(shell: Shell, found: Review) -> None:

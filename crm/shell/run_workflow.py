@@ -16,10 +16,10 @@ from agents.common.secrecy import covered
 from crm.admin.commands.costs import Problem
 from crm.admin.editing import difference
 from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.commit_check import OutdatedPlanError, check_commit
 from crm.policy import service_parts
 from crm.shell import changes, for_programs
 from crm.shell.session import Done, ShellError
-from crm.workflows.driver import driver
 from crm.workflows.driver.plan import Report, Work
 
 if TYPE_CHECKING:
@@ -132,11 +132,11 @@ def _review(shell: Shell, plan: Planner, judged: Collection[Problem] = ()) -> _R
         work = plan(session, configuration)
         problems = tuple(each for each in changes.problems_of(shell, configuration) if each.code not in work.settled)
         changes.judge(shell, [each for each in problems if each not in judged], force=shell.force)
-        with suppress(driver.OutdatedPlanError):
-            driver.check_commit(session, configuration.base, configuration.root)
+        with suppress(OutdatedPlanError):
+            check_commit(session, configuration.base, configuration.root)
             return _Reviewed(work, configuration, problems)
         judged = (*judged, *problems)
-    raise driver.OutdatedPlanError
+    raise OutdatedPlanError
 
 
 def _preview(dialog: Dialog, found: _Reviewed) -> None:

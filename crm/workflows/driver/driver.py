@@ -15,63 +15,29 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.secrecy import covered
 from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.admin.editing.grammar.statements import LanguageError, parse
+from crm.admin.verbs.commit_check import REFUSALS
 from crm.admin.verbs.lifecycle import ended_as_interrupted, uninterrupted
 from crm.admin.verbs.problems import VerbError
 from crm.admin.verbs.target import edit, read
-from crm.cib import difference, xml
+from crm.cib import difference
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-    from crm.admin.verbs.target import Target
     from crm.workflows.driver.plan import Action, Report, Run, Work
-
-REFUSALS: Final = frozenset(
-    (
-        *(errors.BAD_REQUEST, errors.CONFLICT, errors.EXISTS, errors.INVALID, errors.NOT_APPLIED, errors.NOT_FOUND),
-        *(errors.OLD_DATA, errors.PERMISSION_DENIED, errors.REFUSED),
-    )
-)
-"""The errors of `cib.apply` after which the change is certainly not in effect."""
 
 
 class _Commit(Enum):
     NOT_MADE = auto()
     UNKNOWN = auto()
     MADE = auto()
-
-
-class OutdatedPlanError(ApiError):
-    """The configuration has changed since an edit was planned, and the edit no longer fits."""
-
-    def __init__(self) -> None:
-        super().__init__(
-            errors.CONFLICT, "the configuration has changed meanwhile; nothing was changed here. Try again"
-        )
-
-
-def check_commit(target: Target, before: _Element, after: _Element) -> None:
-    """Raise ApiError if the daemon would refuse an edit from this user. A daemon that is too old refuses nothing.
-
-    The daemon checks the edit on its present configuration. If that is no longer `before`, a refusal says nothing about
-    the user's request, and the error is OutdatedPlanError.
-    """
-    try:
-        if steps := difference.steps(before, after):
-            target.call("cib.check", steps=steps)
-    except ApiError as error:
-        if error.code == errors.UNKNOWN_METHOD:
-            return
-        if error.code in REFUSALS and not xml.version(before).same_configuration(xml.version(read(target))):
-            raise OutdatedPlanError from None
-        raise
 
 
 def write_statements(text: str, mode: Mode, cib: _Element) -> None:

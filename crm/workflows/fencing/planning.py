@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.costs import Kind
 from crm.admin.editing.configuration import Mode
+from crm.admin.verbs.commit_check import check_commit
 from crm.admin.verbs.nodes import spelled_in
 from crm.admin.verbs.target import read
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration
@@ -67,7 +68,7 @@ def plan(target: Target, request: Request, *, retry: bool = False) -> Plan:
     )
     try:
         write(found, wanted := deepcopy(cib))
-        driver.check_commit(target, cib, wanted)
+        check_commit(target, cib, wanted)
     except ApiError as error:
         raise NotPossible(NOT_YET, error.message.splitlines()) from None
     if mistakes := Review(cib, wanted, cluster=target).problems(frozenset((Kind.INVALID, Kind.MISTAKE))):

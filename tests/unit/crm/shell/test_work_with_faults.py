@@ -276,6 +276,14 @@ def test_no_node_changes_while_the_configuration_keeps_changing(monkeypatch, cap
     assert "the configuration has changed meanwhile" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("line", ["--preview configure delete ban0", "configure apply --plan --exactly --file {}"])
+def test_a_dry_run_says_that_the_configuration_has_changed_meanwhile(monkeypatch, capsys, tmp_path, line):
+    (wanted := tmp_path / "wanted.crm").write_text(START + KINDS["unprotect shop.service"])
+    with_bans_that_end(monkeypatch, 1)
+    assert crm(line.format(wanted)) == 1
+    assert "the configuration has changed meanwhile" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("line", [*KINDS, "database restart db", "database restore db --cancel"])
 def test_a_preview_asks_nothing_and_changes_nothing(monkeypatch, capsys, line):
     cluster = Cluster(monkeypatch, KINDS.get(line, DATABASE))
