@@ -129,9 +129,13 @@ class ConditionChecks:
             entry.due_ms = now_ms()
 
     async def refresh(self, call: Call) -> dict[str, Any]:
-        """Let a member check some units now, and return when the status has the results."""
-        call.only("node", "resources")
-        name, params = call.need_text("node"), {"resources": call.need_text("resources").splitlines()}
+        """Let a member check some units now, and return when the status has the results.
+
+        The check goes on after a timeout. With `max_age_ms`, the next call waits for it instead of beginning another.
+        """
+        call.only("node", "resources", "max_age_ms")
+        name, resources = call.need_text("node"), call.need_text("resources").splitlines()
+        params = {"resources": resources, "max_age_ms": call.integer("max_age_ms", 0)}
         if (member := next((each for each, known in self._members().items() if known == name), None)) is None:
             raise ApiError(NOT_FOUND, f"{name} is no member")
         try:
@@ -147,6 +151,7 @@ class ConditionChecks:
 
     async def _on_refresh(self, params: dict[str, Any]) -> list[Any]:
         keys = [(Topic.UNIT, each) for each in params["resources"]]
+        since_ms = now_ms() - params["max_age_ms"]
 
         def entries() -> list[Entry]:
             return [self._rounds.entries[each] for each in keys if each in self._rounds.entries]
@@ -155,7 +160,8 @@ class ConditionChecks:
         while any(each.is_running for each in entries()):  # That check may have looked before the last writes.
             self._has_ended.clear()
             await self._has_ended.wait()
-        await asyncio.wait([self._tasks.start(self._perform(_INSPECTIONS, self._rounds.begin(entries(), now_ms())))])
+        begun = self._rounds.begin_unless_tried(entries(), since_ms, now_ms())
+        await asyncio.wait([self._tasks.start(self._perform(_INSPECTIONS, begun))])
         return rows_of(self._rounds, now_ms())
 
     def _members(self) -> dict[int, str]:

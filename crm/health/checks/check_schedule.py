@@ -48,6 +48,8 @@ class Entry:
     """The age from which the result is unknown."""
     is_checked: bool = False
     is_running: bool = False
+    begun_ms: int | None = None
+    """The beginning of its last attempt."""
     is_spoiled: bool = False
     """Its resource was started or stopped while it ran."""
     has_failed: bool = False
@@ -146,8 +148,12 @@ class CheckSchedule:
         """Note that some checks begin, whether they are due or not. Return them, oldest first."""
         for each in found:
             each.is_running, each.is_spoiled, each.due_ms = True, False, now_ms + self.period_ms(each.check.kind)
-            each.begun_for = self._occasion
+            each.begun_for, each.begun_ms = self._occasion, now_ms
         return sorted(found, key=lambda each: each.at_ms)
+
+    def begin_unless_tried(self, found: Sequence[Entry], since_ms: int, now_ms: int) -> list[Entry]:
+        """Do the same for those checks whose last attempt began before `since_ms`."""
+        return self.begin([each for each in found if each.begun_ms is None or each.begun_ms < since_ms], now_ms)
 
     def on_result(self, entry: Entry, result: Result | None, now_ms: int) -> None:
         """End a check. `result`: None after a timeout or an error."""

@@ -110,12 +110,15 @@ def units_among(state: ClusterState, names: Collection[str]) -> list[str]:
     ]
 
 
-def catch_up(target: Target, units: Collection[str], nodes: Iterable[str]) -> list[str]:
-    """Let nodes check some units now. Return a sentence for each node whose latest writes stay unknown."""
+def catch_up(target: Target, units: Collection[str], nodes: Iterable[str], max_age_s: float = 0) -> list[str]:
+    """Let nodes check some units now. Return a sentence for each node whose latest writes stay unknown.
+
+    `max_age_s`: a check that has begun within this time is enough.
+    """
     unknown = []
     for node in nodes if units else ():
         try:
-            target.call("checks.refresh", node=node, resources="\n".join(units))
+            target.call("checks.refresh", node=node, resources="\n".join(units), max_age_ms=int(1000 * max_age_s))
         except ApiError as error:
             # A member of 0.5.0 cannot do it, and a user may lack the right. Its last round then counts.
             if error.code == errors.TIMEOUT:

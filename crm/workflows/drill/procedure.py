@@ -57,7 +57,10 @@ _INTERRUPTED: Final = "the drill was interrupted"
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """Limits in seconds. `data_s`: for a copy to catch up. `agents_s`: for agents to act while the cluster is idle."""
+    """Limits in seconds.
+
+    `data_s`: for a copy to catch up, and for the last checks. `agents_s`: for agents to act while the cluster is idle.
+    """
 
     stay_s: float = STAY_S
     answer_s: float = ANSWER_S
@@ -351,9 +354,10 @@ class _Procedure:
 
     def _result(self, back: Visit | None, *, interrupted: bool) -> Result:
         drill, unproven = self._drill, [*dict.fromkeys(self._remarks), *self._drill.unproven]
+        patience_s = 0 if interrupted else self._times.data_s
         if self._moves:
             lifecycle.idle_by(self._target, time.monotonic() + self._times.agents_s)
-            if left := catching_up.wait(self._unprotected, 0 if interrupted else self._times.data_s, self._tell):
+            if left := catching_up.wait(self._unprotected, patience_s, self._tell):
                 unproven.append(f"{left} See:  crm status")
         reason = _INTERRUPTED if interrupted else "the drill ends at the first failure"
         begun = {node: f"{reason} after the move to {node} had begun" for node, _ in self._moves}
@@ -365,7 +369,9 @@ class _Procedure:
         measured = [each.with_gap(gaps.get(each.node)) for each in visits]
         back = back and back.with_gap(gaps.get(back.node))
         visited = [each.node for each in visits if each.outcome is not Outcome.UNTRIED]
-        left_behind, unobserved = written.judge(self._target, self._subject, drill.home, visited)
+        left_behind, unobserved = written.judge(
+            self._target, self._subject, drill.home, visited, patience_s, self._tell
+        )
         tried, open_points = (*measured, *drill.untried), (*unproven, *unobserved)
         return Result(self._name, drill.home, place, tried, back, open_points, interrupted, left_behind)
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from agents.services.units import dispensable
+from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find_node, state_of
 from crm.health.status import left_behind
 from crm.health.status.left_behind import Left
@@ -19,15 +21,28 @@ MOST_NAMED: Final = 5
 
 
 def judge(
-    target: Target, subject: DrilledService, home: str, spares: Sequence[str]
+    target: Target,
+    subject: DrilledService,
+    home: str,
+    spares: Sequence[str],
+    patience_s: float = 0,
+    tell: catching_up.Tell | None = None,
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the sentences that fail the drill, and those about what it has not proven."""
+    """Return the sentences that fail the drill, and those about what it has not proven.
+
+    `patience_s`: time for the checks of a busy node, which can take longer than one call waits.
+    """
     state = state_of(target)
     units = left_behind.units_among(state, [each.id for each in subject.leaves(state)])
     if not (units and spares):
         return (), ()
     nodes = [each for each in (home, *spares) if find_node(state, each).online]
-    unknown = left_behind.catch_up(target, units, nodes)
+    asked_s = time.monotonic()
+
+    def unchecked() -> str:
+        return " ".join(left_behind.catch_up(target, units, nodes, time.monotonic() - asked_s))
+
+    unknown = filter(None, [catching_up.wait(unchecked, patience_s, tell)])
     writes = left_behind.Writes(state, target.call("status"), units)
     failures = (*(_sentence(each, spares) for each in writes.left), *unknown, *writes.blind(nodes))
     unobserved = [each for each in nodes if writes.observed_s(each) is None and not writes.blind([each])]

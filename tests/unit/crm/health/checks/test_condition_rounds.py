@@ -45,6 +45,15 @@ def test_a_timeout_neither_begins_nor_ends_an_obstacle():
         assert (rounds.entries[SHOP.key].result, rounds.entries[SHOP.key].at_ms) == (last, 0)
 
 
+def test_a_client_that_asks_again_gets_the_check_that_began_for_its_first_question():
+    rounds = rounds_of(SHOP)
+    (entry,) = rounds.entries.values()
+    assert rounds.begin_unless_tried([entry], since_ms=0, now_ms=1000) == [entry]
+    rounds.on_result(entry, Result(), 21_000)
+    assert not rounds.begin_unless_tried([entry], since_ms=1000, now_ms=22_000) and not entry.is_running
+    assert rounds.begin_unless_tried([entry], since_ms=1001, now_ms=22_000) == [entry]
+
+
 def test_a_check_that_hangs_does_not_begin_again():
     rounds = rounds_of(SHOP)
     assert rounds.take([Topic.UNIT], 0)

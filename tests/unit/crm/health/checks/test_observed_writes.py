@@ -183,6 +183,36 @@ def test_a_drill_fails_if_data_stay_behind_or_a_node_cannot_observe(monkeypatch)
     assert drilled(monkeypatch, n1=CLEAN, n2=BLIND).failures == "On n2, Vigil sees nothing."
 
 
+class Busy(Live):
+    """Each call times out after 15 s, and a check takes `check_s`. `now_s` is the time."""
+
+    def __init__(self, cib, check_s, **fresh):
+        super().__init__(cib, **fresh)
+        self.check_s, self.now_s, self.begun_s = check_s, 0, {}
+
+    def call(self, method, **params):
+        if method == "checks.refresh":
+            if self.begun_s.get(node := params["node"], -1) < self.now_s - params["max_age_ms"] / 1000:
+                self.begun_s[node] = self.now_s
+            ends_s = self.begun_s[node] + self.check_s
+            self.now_s = min(max(ends_s, self.now_s), self.now_s + 15)
+            self.error = errors.TIMEOUT if self.now_s < ends_s else ""
+        return super().call(method, **params)
+
+
+@pytest.mark.parametrize(
+    ("check_s", "patience_s", "said"),
+    [(20, 60, "--folder /home/a/.flows"), (40, 60, "--folder /home/a/.flows"), (20, 0, "unknown"), (99, 60, "unknown")],
+)
+def test_a_drill_waits_for_the_checks_of_busy_nodes(monkeypatch, check_s, patience_s, said):
+    state, busy = state_in(cib := cluster()), Busy(cib, check_s, n1=WROTE, n2=CLEAN)
+    monkeypatch.setattr(written, "state_of", lambda _: state)
+    for module in (written, written.catching_up):
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: busy.now_s, sleep=lambda _: None))
+    (failure,), _ = written.judge(busy, DrilledService.of(state, "shop"), "n1", ["n2"], patience_s)
+    assert said in failure
+
+
 def test_a_drill_with_an_older_member_passes_and_names_what_it_has_not_proven(monkeypatch):
     found = drilled(monkeypatch, n1=CLEAN, n2=Result(settings_since_s=NOW))
     assert not found.failures and "has not observed all that shop writes on n2" in found.unproven
