@@ -113,6 +113,23 @@ def test_the_build_fails_for_a_program_that_an_old_linux_cannot_run(tmp_path: Pa
     assert ran.returncode == bool(fault) and fault in ran.stderr
 
 
+@pytest.mark.parametrize(
+    "name",
+    [
+        "install/dist",
+        "install/rpm/vigil.spec",
+        "install/portable/install",
+        "install/portable/environment",
+        "install/portable/lock.py",
+        "docs/guide/installation.md",
+    ],
+)
+def test_the_packages_ask_for_the_glibc_that_the_build_allows(name: str) -> None:
+    allowed = runpy.run_path(str(ROOT / "install/portable/audit.py"))["NEWEST"]["GLIBC"]
+    named = re.findall(r"(?:glibc |GLIBC_|libc6 \(>= |_)2[._](\d+)", (ROOT / name).read_text("utf-8"))
+    assert f"2.{max(map(int, named))}" == allowed
+
+
 def test_the_build_fails_for_a_library_without_a_pin_or_a_licence() -> None:
     library = runpy.run_path(str(ROOT / "install/portable/parts.py"))["library"]
     wheel = {"metadata": {"name": "Some_Name", "version": "1.2"}}
