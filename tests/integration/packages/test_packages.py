@@ -35,6 +35,8 @@ ADDRESSES = {"alpha": "10.0.0.1", "beta": "10.0.0.2"}
 PLUGS = {"alpha": "10.0.0.11", "beta": "10.0.0.12"}
 # Other stacks' commands on the same machine, which must be the same files afterwards.
 FOREIGN = ("/usr/sbin/crm_mon", "/usr/sbin/cibadmin")
+POWER = "vigil configure primitive power stonith:fence_dummy params status_file=/run/power pcmk_host_list='alpha beta'"
+WEB = "vigil --wait configure primitive web ocf:vigil:Dummy op monitor interval=10s"
 
 
 def written(step: int | str) -> list[str]:
@@ -176,10 +178,7 @@ def test_an_update_goes_from_node_to_node_and_the_cluster_stops_and_starts_as_a_
 ) -> None:
     """The command fails at first, so the update is resumed."""
     alpha, beta = servers["alpha"], servers["beta"]
-    alpha.type(
-        "vigil configure primitive power stonith:fence_dummy params status_file=/run/power pcmk_host_list='alpha beta'",
-        "vigil --wait configure primitive web ocf:vigil:Dummy op monitor interval=10s",
-    )
+    alpha.type(POWER, WEB)
     command = "test -e /root/repaired && hostname >>/root/updated"
     stopped = alpha.run("vigil", "cluster", "update", "--run", command, check=False)
     assert stopped.returncode == 1
@@ -210,6 +209,26 @@ def test_an_upgrade_lets_the_node_leave_and_join_again(servers: dict[str, Server
     beta.type(*told(1))
     assert beta.run("systemctl", "show", "-P", "MainPID", "vigild").stdout != before
     SystemdMachine.wait(lambda: beta.online() == set(ADDRESSES), "beta has not come back")
+
+
+def test_an_upgrade_does_not_stop_the_services_of_the_only_running_node(servers: dict[str, Server]) -> None:
+    alpha, beta = servers["alpha"], servers["beta"]
+    (upgrade,) = told(1)
+    alpha.type(POWER, WEB)
+    beta.type("vigil --force cluster stop")
+    alpha.type("vigil cluster wait")
+    before = alpha.type("systemctl show -P MainPID vigild")
+    refused = alpha.run("sh", "-c", f"cd /root; {upgrade}", check=False)
+    assert refused.returncode == 1 and "no other node is online" in refused.stderr
+    assert alpha.type("systemctl show -P MainPID vigild") == before
+    assert "alpha" in alpha.type("vigil resource locate web")
+    assert alpha.type("dpkg-query --show --showformat '${Status}' vigil") == "install ok installed"
+
+    alpha.type("vigil --wait resource unmanage web", upgrade)
+    assert alpha.type("systemctl show -P MainPID vigild") != before
+    beta.type("systemctl start vigild")
+    SystemdMachine.wait(lambda: alpha.online() == set(ADDRESSES), "the servers have not found each other")
+    alpha.type("vigil --wait resource manage web", "vigil --force --wait configure delete web power")
 
 
 def test_a_lost_cluster_comes_back_from_its_backup(servers: dict[str, Server]) -> None:
