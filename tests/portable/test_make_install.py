@@ -13,7 +13,7 @@ from debian_package import ROOT
 from plain_servers import ADDRESSES, LIMIT_S, ROOTS, apt, found_cluster, is_member, online, single
 from systemd_lan import Server, lan
 from test_pacemakers_place import shell, typed
-from test_packages import POWER, WEB, let_join, protect_and_cut_the_power, written
+from test_packages import let_join, protect_and_cut_the_power, written
 
 pytestmark = [
     pytest.mark.extended,
@@ -71,17 +71,11 @@ def test_a_fresh_clone_leads_to_the_web_page_of_the_tutorial(release: int, tmp_p
         clone(alpha)
         assert shell(alpha, "command -v gcc || command -v python3").stdout == ""
         install_and_join(alpha, beta)
-        alpha.type(POWER, WEB)
-        beta.type("crm --force cluster stop")
-        alpha.type("crm cluster wait")
-        assert "no other node is online" in shell(alpha, as_carol(ON_FIRST)).stderr
-        beta.type("crm cluster start")
-        alpha.wait(lambda: alpha.online() == set(ADDRESSES), "beta is missing", LIMIT_S)
         alpha.write(f"{CLONE}/install/dist", "#!/bin/sh\nexit 1\n", 0o755)
         assert "the build has failed" in online(alpha, f"{as_carol(ON_FIRST)} 2>&1 || true")
         assert alpha.online() == set(ADDRESSES)
-        alpha.type("crm --force --wait configure delete web power")
         protect_and_cut_the_power(alpha, beta, router, tmp_path)
+        assert "no other node is online" in shell(alpha, as_carol(ON_FIRST)).stderr
 
 
 def install_and_join(alpha: Server, beta: Server) -> None:

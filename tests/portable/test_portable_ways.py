@@ -10,7 +10,19 @@ from pathlib import Path
 
 import pytest
 from debian_package import ROOT
-from plain_servers import MARKS, ROOTS, apt, found_cluster, give, guides_work, is_member, leftovers, single, slowly
+from plain_servers import (
+    MARKS,
+    ROOTS,
+    apt,
+    found_cluster,
+    give,
+    guides_work,
+    is_member,
+    leftovers,
+    pair,
+    single,
+    slowly,
+)
 from systemd_lan import Server
 from test_pacemakers_place import other_daemons_follow_the_package, shell, typed
 
@@ -130,3 +142,24 @@ def test_the_rpm_upgrades_the_earlier_one_and_keeps_pacemakers_agents(
         other_daemons_follow_the_package(server, "rpm --reinstall --nodeps vigil.rpm", "rpm -e vigil vigil-pacemaker")
         assert leftovers(server) == []
         typed(server, "rpm --verify --nodeps pacemaker-cli")
+
+
+def test_rpm_and_tarball_do_not_stop_the_services_of_the_only_running_node(dist: Path, tmp_path: Path) -> None:
+    with pair(tmp_path, ROOTS[12]) as both:
+        apt(both.alpha, "install rpm")
+        give(both.alpha, dist, "vigil-[0-9]*.x86_64.rpm", "vigil.rpm")
+        give(both.beta, dist, "*-amd64.tar.gz", "vigil.tar.gz")
+        typed(both.alpha, "rpm -i --nodeps vigil.rpm")
+        typed(both.beta, "tar -xf vigil.tar.gz; vigil-*/install")
+        both.form()
+        for last, other, upgrade in (
+            (both.alpha, both.beta, "rpm --reinstall --nodeps vigil.rpm"),
+            (both.beta, both.alpha, "vigil-*/install"),
+        ):
+            typed(other, "crm --force cluster stop")
+            before = typed(last, f"crm cluster wait; {PID}")
+            refused = shell(last, upgrade)
+            assert refused.returncode != 0 and "no other node is online" in refused.stderr
+            assert typed(last, f"crm cluster wait; {PID}") == before
+            typed(other, "crm cluster start")
+            both.together()
