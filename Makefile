@@ -28,7 +28,9 @@ demo: setup ## a cluster on this machine, and a power cut
 quick: setup ## the unit tests that start no daemons and wait for nothing
 	$(PYTEST) -q -n 2 -m "not long" tests/unit
 
-test: check basic ## lint, types, and the short tests that need only Python, make and git
+# The check of the types uses only one core, so the tests run beside it.
+test: setup ## lint, types, and the short tests that need only Python, make and git
+	@$(MAKE) --no-print-directory --jobs 2 check basic
 
 basic: setup
 	$(PYTEST) -q -n 2 --dist worksteal --part basic
