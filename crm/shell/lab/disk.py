@@ -88,6 +88,12 @@ def in_memory(folder: Path) -> None:
         os.chown(folder, status.st_uid, status.st_gid)
 
 
+def to_keep_in_memory(same: Iterable[str]) -> list[str]:
+    """Return the folders of `IN_MEMORY` that would not hide a shared one, such as a checkout in /var/tmp."""
+    shared = [Path(each).resolve() for each in same]
+    return [folder for folder in IN_MEMORY if not any(each.is_relative_to(folder) for each in shared)]
+
+
 def programs() -> list[Path]:
     """Return the folders of Vigil and of its Python, unless that is the system's."""
     pythons = sorted({sys.prefix, sys.base_prefix} - {"/usr", "/usr/local"})

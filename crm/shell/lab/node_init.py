@@ -41,7 +41,7 @@ def make_own_mounts(
     hosts: Path, run_dir: Path, own_disk: str, same: list[str], own_tmp: bool, state: Path | None = None
 ) -> None:
     """Mount the node's own folders. `own_disk` empty: the node has no disk. `state`: as for `disk.insert`."""
-    for folder in ("/run", "/dev/shm", *(() if own_disk else disk.IN_MEMORY)):
+    for folder in ("/run", "/dev/shm", *(() if own_disk else disk.to_keep_in_memory(same))):
         if Path(folder).is_dir():
             disk.in_memory(Path(folder))
     if own_disk:

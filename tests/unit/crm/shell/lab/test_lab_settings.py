@@ -61,3 +61,8 @@ def test_unicast_heartbeats_of_a_new_cluster_pass_routers(mode, group, hops):
     nodes, files = ("n1=10.0.0.2", "n2=10.0.1.2"), (Path("/etc/vigil/vigil.toml"), Path("/etc/keys"))
     server = build(Wanted("x", nodes, "n1", *files, mode=mode, group=group))
     assert {link["ttl"] for link in tomllib.loads(config.render(server))["links"]} == {hops}
+
+
+def test_a_node_without_a_disk_does_not_hide_a_checkout_below_its_folders_in_memory():
+    assert disk.to_keep_in_memory(["/home/carol/vigil", "/var/tmpfiles"]) == list(disk.IN_MEMORY)
+    assert set(disk.IN_MEMORY) - set(disk.to_keep_in_memory(["/tmp/lab", "/var/tmp/vigil/.venv"])) == {"/var/tmp"}
