@@ -22,7 +22,7 @@ from lxml import etree
 
 from agents.checks import disk_space, duplicate_address, inputs, notes, routes
 from agents.checks.check import Check, Result, Topic, stamps
-from agents.common.ipc.errors import BAD_REQUEST, NOT_FOUND, TIMEOUT, ApiError
+from agents.common.ipc.errors import BAD_REQUEST, FAILED, NOT_FOUND, TIMEOUT, UNAVAILABLE, ApiError
 from agents.common.known_agents import VOLUME
 from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner.environment import base_environment
@@ -55,6 +55,8 @@ DESCRIBE_S: Final = 2.0
 """Time for reading the inputs of inspections. After it they run, because their process has time limits."""
 REFRESH_S: Final = 15.0
 """Time for a check that a client waits for. It is below the limits of the console and of the network API."""
+REFRESH_ATTEMPTS: Final = 2
+"""A start or a stop of the unit spoils an attempt."""
 _INSPECTIONS: Final = "agents.checks"
 _PROGRAMS: Final = {_INSPECTIONS: INSPECTED, "crm.health.self_check": RARE, "crm.health.provider_check": METERED}
 _WITH_UPKEEP: Final = (Topic.HOLDER, Topic.UNIT, Topic.CONTAINER)
@@ -146,22 +148,27 @@ class ConditionChecks:
                     rows = await self._node.peers.call(member, _REFRESH, params)
         except TimeoutError:
             raise ApiError(TIMEOUT, f"a new check has taken more than {REFRESH_S:g} s") from None
+        except ApiError as error:
+            if error.code == UNAVAILABLE:  # For clients, that code means that there is no cluster to ask.
+                raise ApiError(FAILED, "the members have changed during a new check") from None
+            raise
         self._node.conditions.post(name, rows, now_ms())
         return {}
 
     async def _on_refresh(self, params: dict[str, Any]) -> list[Any]:
         keys = [(Topic.UNIT, each) for each in params["resources"]]
         since_ms = now_ms() - params["max_age_ms"]
-
-        def entries() -> list[Entry]:
-            return [self._rounds.entries[each] for each in keys if each in self._rounds.entries]
-
+        attempts = 0
         await self._list()
-        while any(each.is_running for each in entries()):  # That check may have looked before the last writes.
-            self._has_ended.clear()
-            await self._has_ended.wait()
-        begun = self._rounds.begin_unless_tried(entries(), since_ms, now_ms())
-        await asyncio.wait([self._tasks.start(self._perform(_INSPECTIONS, begun))])
+        while old := self._rounds.older_than(keys, since_ms):
+            if any(each.is_running for each in old):  # That check may have looked before the last writes.
+                self._has_ended.clear()
+                await self._has_ended.wait()
+            elif attempts < REFRESH_ATTEMPTS:
+                attempts += 1
+                await asyncio.wait([self._tasks.start(self._perform(_INSPECTIONS, self._rounds.begin(old, now_ms())))])
+            else:
+                raise ApiError(FAILED, f"a new check has had no result (see the log of vigild on {self._me})")
         return rows_of(self._rounds, now_ms())
 
     def _members(self) -> dict[int, str]:

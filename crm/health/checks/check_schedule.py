@@ -48,8 +48,9 @@ class Entry:
     """The age from which the result is unknown."""
     is_checked: bool = False
     is_running: bool = False
-    begun_ms: int | None = None
-    """The beginning of its last attempt."""
+    begun_ms: int = 0
+    looked_ms: int | None = None
+    """The beginnings of its last attempt, and of the last one with a result."""
     is_spoiled: bool = False
     """Its resource was started or stopped while it ran."""
     has_failed: bool = False
@@ -151,9 +152,10 @@ class CheckSchedule:
             each.begun_for, each.begun_ms = self._occasion, now_ms
         return sorted(found, key=lambda each: each.at_ms)
 
-    def begin_unless_tried(self, found: Sequence[Entry], since_ms: int, now_ms: int) -> list[Entry]:
-        """Do the same for those checks whose last attempt began before `since_ms`."""
-        return self.begin([each for each in found if each.begun_ms is None or each.begun_ms < since_ms], now_ms)
+    def older_than(self, keys: Iterable[Key], since_ms: int) -> list[Entry]:
+        """Return those of these checks that have no result from an attempt that began at `since_ms` or later."""
+        found = (self.entries[each] for each in keys if each in self.entries)
+        return [each for each in found if each.looked_ms is None or each.looked_ms < since_ms]
 
     def on_result(self, entry: Entry, result: Result | None, now_ms: int) -> None:
         """End a check. `result`: None after a timeout or an error."""
@@ -164,7 +166,7 @@ class CheckSchedule:
         if result is None or entry.is_spoiled:
             entry.inputs = None
             return
-        entry.occasion = entry.begun_for
+        entry.occasion, entry.looked_ms = entry.begun_for, entry.begun_ms
         found = frozenset((each.code, each.thing, each.about) for each in result.obstacles)
         is_new, entry.suspected = not found <= entry.suspected, found
         if found:

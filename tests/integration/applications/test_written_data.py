@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 from applications import nodes, strangers
@@ -12,6 +13,8 @@ from applications.strangers import NAMED_AFTER_HOST, STRANGERS, WIKI, Stranger, 
 from applications.table import Application
 from harness import wait_for
 from hosting.hosts import Hosts
+
+from agents.checks import __main__ as inspections
 
 pytestmark = [
     pytest.mark.integration,
@@ -35,6 +38,12 @@ printf '[Timer]\nOnCalendar=*:*:0/5\nAccuracySec=1\n' > tally-sum.timer
 systemctl daemon-reload
 """
 """Each write comes from a process that ends at once. Nothing in the units names a place."""
+_DIARY = r"""
+mkdir -p /opt/diary /srv/diary
+echo 'while sleep 1; do echo 1 >> /srv/diary/today; done' > /opt/diary/write
+printf '[Service]\nExecStart=/bin/sh /opt/diary/write\n' > /etc/systemd/system/diary.service
+systemctl daemon-reload
+"""
 
 
 @pytest.fixture(scope="module")
@@ -70,6 +79,39 @@ def test_jobs_and_short_processes_are_observed_and_a_drill_tells_what_it_has_lef
         hosts.sh("n1", f"crm cluster accept {each['id']}")
     assert "behind" not in hosts.sh("n1", "crm --force drill tally")
     hosts.sh("n1", "crm --wait resource stop tally")
+
+
+@contextmanager
+def checks_that_first_do(hosts: Hosts, node: str, statement: str) -> Iterator[None]:
+    """Change the program of the checks for one node, by a mount that only this node sees."""
+    program = inspections.__file__
+    hosts.sh(node, f"sed 's/^    serve(/    {statement}\\n&/' {program} > /run/checks.py")
+    hosts.sh(node, f"mount --bind /run/checks.py {program}")
+    try:
+        yield
+    finally:
+        hosts.sh(node, f"umount --lazy {program}")
+
+
+def test_a_drill_waits_for_a_slow_check_and_fails_after_one_without_a_result(hosts: Hosts) -> None:
+    hosts.everywhere(_DIARY)
+    hosts.sh("n1", "systemctl start diary; crm --force protect diary")
+    (left,) = wait_for(
+        lambda: [each for each in findings(hosts, ("diary",)) if each["item"] == "/srv/diary"], "it", 120
+    )
+    hosts.sh("n1", f"crm cluster accept {left['id']}")
+    unknown = "It is unknown what was written on n1 since its last check: a new check has "
+
+    with checks_that_first_do(hosts, "n1", "raise SystemExit(1)"):
+        for node in ("n1", "n2"):
+            assert f"{unknown}had no result" in hosts.sh(node, "crm --preview resource move diary n2 2>&1")
+        assert f"{unknown}had no result" in hosts.sh("n2", "crm --force drill diary", 1)
+    with checks_that_first_do(hosts, "n1", "import time; time.sleep(17)"):
+        assert f"{unknown}taken more than" in hosts.sh("n2", "crm --preview resource move diary n2 2>&1")
+        assert (
+            f"{unknown}taken more than" in hosts.sh("n2", "crm --force drill diary 2>&1").partition("Waiting up to")[2]
+        )
+    hosts.sh("n1", "crm --wait resource stop diary")
 
 
 @pytest.mark.parametrize("name", STRANGERS)

@@ -47,11 +47,24 @@ def test_a_timeout_neither_begins_nor_ends_an_obstacle():
 
 def test_a_client_that_asks_again_gets_the_check_that_began_for_its_first_question():
     rounds = rounds_of(SHOP)
-    (entry,) = rounds.entries.values()
-    assert rounds.begin_unless_tried([entry], since_ms=0, now_ms=1000) == [entry]
+    (entry,) = rounds.begin(rounds.older_than([SHOP.key, (Topic.UNIT, "deleted")], since_ms=0), now_ms=1000)
     rounds.on_result(entry, Result(), 21_000)
-    assert not rounds.begin_unless_tried([entry], since_ms=1000, now_ms=22_000) and not entry.is_running
-    assert rounds.begin_unless_tried([entry], since_ms=1001, now_ms=22_000) == [entry]
+    assert not rounds.older_than([SHOP.key], since_ms=1000)
+    assert rounds.older_than([SHOP.key], since_ms=1001) == [entry]
+
+
+def test_an_attempt_that_fails_or_meets_a_start_does_not_count_as_a_new_check():
+    rounds = rounds_of(SHOP)
+    run(rounds, Result(), 0, 1)
+    (entry,) = rounds.begin(rounds.older_than([SHOP.key], since_ms=5000), now_ms=5000)
+    rounds.on_result(entry, None, 6000)
+    assert rounds.older_than([SHOP.key], since_ms=5000) == [entry]
+
+    rounds.begin([entry], now_ms=6000)
+    rounds.on_operation("shop", 6500)
+    rounds.on_result(entry, Result(), 7000)
+    rounds.on_operation("shop", 7500)
+    assert rounds.older_than([SHOP.key], since_ms=5000) == [entry]
 
 
 def test_a_check_that_hangs_does_not_begin_again():

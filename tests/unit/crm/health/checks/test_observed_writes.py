@@ -149,8 +149,10 @@ def test_a_shutdown_only_warns_and_waits_for_no_check():
     assert "/home/a/.flows" in cost.text and all(cost.kind in each.tolerated for each in Client)
 
 
-@pytest.mark.parametrize(("error", "is_told"), [(errors.TIMEOUT, True), (errors.UNKNOWN_METHOD, False)])
-def test_a_move_tells_of_a_check_that_hangs_but_not_of_an_older_member(error, is_told):
+@pytest.mark.parametrize(
+    ("error", "is_told"), [(errors.TIMEOUT, True), (errors.FAILED, True), (errors.UNKNOWN_METHOD, False)]
+)
+def test_a_move_tells_of_a_check_that_hangs_or_fails_but_not_of_an_older_member(error, is_told):
     assert ("It is unknown" in sentences(costs(Move("shop", "n2"), Live(cluster(), error, n1=CLEAN)))) is is_told
 
 
