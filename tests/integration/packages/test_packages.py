@@ -216,16 +216,19 @@ def test_an_upgrade_does_not_stop_the_services_of_the_only_running_node(servers:
     (upgrade,) = told(1)
     alpha.type(POWER, WEB)
     beta.type("vigil --force cluster stop")
-    alpha.type("vigil cluster wait")
-    before = alpha.type("systemctl show -P MainPID vigild")
+    alpha.type("vigil cluster wait", "systemctl start vigil-console")
+    processes = "systemctl show -P MainPID vigild vigil-console"
+    before = alpha.type(processes)
+    assert "0" not in before.split()
     refused = alpha.run("sh", "-c", f"cd /root; {upgrade}", check=False)
     assert refused.returncode == 1 and "no other node is online" in refused.stderr
-    assert alpha.type("systemctl show -P MainPID vigild") == before
+    assert alpha.type(processes) == before
     assert "alpha" in alpha.type("vigil resource locate web")
     assert alpha.type("dpkg-query --show --showformat '${Status}' vigil") == "install ok installed"
 
     alpha.type("vigil --wait resource unmanage web", upgrade)
-    assert alpha.type("systemctl show -P MainPID vigild") != before
+    assert not set(alpha.type(processes).split()) & {"0", *before.split()}
+    alpha.type("systemctl stop vigil-console")
     beta.type("systemctl start vigild")
     SystemdMachine.wait(lambda: alpha.online() == set(ADDRESSES), "the servers have not found each other")
     alpha.type("vigil --wait resource manage web", "vigil --force --wait configure delete web power")
