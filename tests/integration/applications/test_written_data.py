@@ -15,6 +15,7 @@ from harness import wait_for
 from hosting.hosts import Hosts
 
 from agents.checks import __main__ as inspections
+from crm.daemon.observers.condition_checks import REFRESH_S
 
 pytestmark = [
     pytest.mark.integration,
@@ -106,11 +107,11 @@ def test_a_drill_waits_for_a_slow_check_and_fails_after_one_without_a_result(hos
         for node in ("n1", "n2"):
             assert f"{unknown}had no result" in hosts.sh(node, "crm --preview resource move diary n2 2>&1")
         assert f"{unknown}had no result" in hosts.sh("n2", "crm --force drill diary", 1)
-    with checks_that_first_do(hosts, "n1", "import time; time.sleep(17)"):
+    # The sleep is the fault: on a busy node, a check takes longer than one call waits. The test itself does not sleep.
+    with checks_that_first_do(hosts, "n1", f"import time; time.sleep({REFRESH_S + 2})"):
         assert f"{unknown}taken more than" in hosts.sh("n2", "crm --preview resource move diary n2 2>&1")
-        assert (
-            f"{unknown}taken more than" in hosts.sh("n2", "crm --force drill diary 2>&1").partition("Waiting up to")[2]
-        )
+        passed = hosts.sh("n2", "crm --force drill diary 2>&1", 0)
+        assert f"{unknown}taken more than" in passed.partition("Waiting up to")[2]
     hosts.sh("n1", "crm --wait resource stop diary")
 
 
