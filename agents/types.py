@@ -11,8 +11,6 @@ The numbers and names are Pacemaker's, because the CIB records both (`rc-code`, 
 This module uses no processes, files or clocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum

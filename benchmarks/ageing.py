@@ -9,8 +9,6 @@ shows. Memory is the anonymous memory of a process, which other processes do not
 has restarted, or has grown by more than 2 MiB in the second half.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -11,8 +11,6 @@ than 40 ms of processor time is listed, the longest first. The limit is a tenth 
 With --settled, the crm is killed only after all probes. The CIB then has its full size.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

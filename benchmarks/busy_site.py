@@ -7,8 +7,6 @@ The site is that of quiet_site.py, with the default timers of a server. The exit
 a node was fenced, or health had a finding. A failed operation is such a finding.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

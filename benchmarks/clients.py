@@ -8,8 +8,6 @@ which differs each time. While the attributes are updated, `status` is asked all
 reported; `crm status` is run as a command, too.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

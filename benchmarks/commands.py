@@ -10,8 +10,6 @@ With --crmsh, a second lab runs Debian's Pacemaker with the same configuration. 
 commands without the warm process. This needs root. Exit code 1: one of Vigil's takes longer.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

@@ -6,8 +6,6 @@ The daemon is the real API server in front of a made-up CIB. `vigil-console` is 
 then resources fail. A failure costs more, because its explanation needs the whole configuration.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import hashlib

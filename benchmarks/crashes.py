@@ -8,8 +8,6 @@ restarts one. The other is a resource behind an address, with a monitor every mi
 client on n2 asks every 5 ms, and reports the time between two answers. This needs root.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -11,8 +11,6 @@ milliseconds. Then the victim gets a new cable and power. Both nodes are cut equ
 which is printed. Exit code 1 when a healthy node was reset, or the address had two owners.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

@@ -9,8 +9,6 @@ start_many.py. The CPU time is that of all daemons together, with the simulator'
 of decisions does not depend on the machine. `--profile` lists the functions that take most.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import cProfile

@@ -9,8 +9,6 @@ takes Patroni's database over, with the commands of docs/recipes/patroni.md.
 Needs root, and Debian's postgresql and etcd-server. Exit code 1: a write is lost, or a ratio is beyond its limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

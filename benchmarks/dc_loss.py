@@ -13,8 +13,6 @@ equally long rest. So it includes the work that waits until the services run. Th
 of `--release`. The exit code is 1 if Vigil does not recover, or misses the limit for its CPU time.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

@@ -3,8 +3,6 @@
 The lab itself always has the code of the checkout. Only its nodes run the release, with the release's own commands.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import subprocess

@@ -14,8 +14,6 @@ With --minutes, both then run beside --busy busy loops without any fault. Each n
 a false death.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """Watches a lab from outside during faults. Finds services that run twice, and nodes that are reset."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from pathlib import Path

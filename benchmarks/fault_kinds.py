@@ -3,8 +3,6 @@
 Each function makes one. It returns a function that ends the fault, unless the fault ends by itself.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

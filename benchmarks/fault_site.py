@@ -1,7 +1,5 @@
 """A lab with a real service, for random faults: a file system, a writer on it, a web server and an address."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import subprocess

@@ -9,8 +9,6 @@ share. It includes the answer of the fencer, the controller's change in all memb
 way to the node that starts the service.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

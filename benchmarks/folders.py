@@ -8,8 +8,6 @@ A move is the last check, the last transfer, and the beginning of the new term. 
 through a hard link outside the folder, which the kernel does not report.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

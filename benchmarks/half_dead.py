@@ -7,8 +7,6 @@ so are the checks. With `--busy`, the processors and the nodes' disks are then o
 Needs root. Exit code 1: a check has failed, or a gap is beyond its limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

@@ -9,8 +9,6 @@ run). The lab runs the demo's configuration. With --warm, `crm status` has run o
 commands exists and is counted.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -7,8 +7,6 @@ one etcd, although a real site needs three. Both rest first, until the warm proc
 code is 1 if a limit is missed.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

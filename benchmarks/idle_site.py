@@ -9,8 +9,6 @@ Vigil's time includes that of the programs which it has run, such as monitors an
 the calls. In the crm, only the probes of disks use fdatasync. The exit code is 1 if a limit is missed.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Helpers for the benchmarks that use a lab."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections import defaultdict

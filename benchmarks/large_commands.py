@@ -7,8 +7,6 @@ Three nodes have groups of five primitives. The first `RUNNING` groups run. The 
 probed. Each command runs once, without the warm process. Its figures do not include the daemons.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

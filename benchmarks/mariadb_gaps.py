@@ -6,8 +6,6 @@ Both have two nodes in a lab and the same clients, and take turns. The method is
 Needs root. Exit code 1: a write is lost, or a ratio is beyond its limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

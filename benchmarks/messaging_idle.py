@@ -7,8 +7,6 @@ Each node has a crm attached that vouches for itself, as in a real cluster. CPU 
 process as a share of one core, so other load on the machine matters little; memory is PSS.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -8,8 +8,6 @@ monitor is a process of the agent. A monitor's lateness is the time from when it
 A monitor is due one interval after its last end, so the measured rate is always below `--rate`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

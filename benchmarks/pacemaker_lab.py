@@ -1,7 +1,5 @@
 """Runs Debian's Pacemaker and corosync on the nodes of a lab, in the place of Vigil. Only their commands are used."""
 
-from __future__ import annotations
-
 import shutil
 
 import labs

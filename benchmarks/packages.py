@@ -10,8 +10,6 @@ other work affects all alike. The time is that of all processes of Vigil: the co
 The figures are medians of the rounds.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

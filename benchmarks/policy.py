@@ -15,8 +15,6 @@ group alone, on three nodes, and then a clone of it on eight nodes:
     python benchmarks/policy.py --group 1000
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

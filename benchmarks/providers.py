@@ -9,8 +9,6 @@ has the silence before the verdict (at most the deadtime), the delay against a f
 power-off and for moving the address. The rest is Vigil's: starts of agents, pauses between questions, the web server.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -9,8 +9,6 @@ processors. The CPU time is that of all processes of the nodes. The exit code is
 grows by more than a tenth.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

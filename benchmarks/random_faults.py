@@ -16,8 +16,6 @@ lines for each trial, and the totals. Exit code 1 when something was wrong; then
 status, events and logs.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

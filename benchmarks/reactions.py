@@ -10,8 +10,6 @@ event records; what the agents themselves took (`exec_ms` of the results) is sho
 another node is lost in turns, each while it runs `svc`.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import statistics

@@ -6,8 +6,6 @@ Usage: python benchmarks/records.py [--records 20000]
 CPU time of this process, which includes the thread that writes.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -7,8 +7,6 @@ also plays each fault alone, and checks that the answers are equal. That takes m
 `--calls` counts the function calls instead. Their number depends neither on the load nor on the processor's caches.
 """
 
-from __future__ import annotations
-
 import argparse
 import cProfile
 import time

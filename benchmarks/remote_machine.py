@@ -8,8 +8,6 @@ configuration, and has them probe, start and monitor `ocf:pacemaker:Dummy`. The 
 from the connection to the last result. `--profile` writes a profile of the first machine for `python -m pstats`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -8,8 +8,6 @@ that it is not probed on all others) and is watched every minute. Then one remot
 how long it takes until its resources run on their second nodes, and whether anything else was started or stopped.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from typing import Any

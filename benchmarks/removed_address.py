@@ -7,8 +7,6 @@ A lab's node has one address of each. They are removed in turn. The kernel's eve
 Vigil's monitor has the interval of a minute. This needs root.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

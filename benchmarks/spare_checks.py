@@ -7,8 +7,6 @@ Each resource is an `ocf:vigil:Dummy` with a monitor every 10 s. The cluster run
 with those of the default interval.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

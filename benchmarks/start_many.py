@@ -9,8 +9,6 @@ it prints the CPU time of each Vigil process and of the agents. `--floor` measur
 costs: a probe on every node and a start for each resource, as many at a time as there are cores, without a cluster.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -5,8 +5,6 @@
 As root. All four run in the same two machines, in turn, and on the same kind of device.
 """
 
-from __future__ import annotations
-
 import random
 import statistics
 import sys

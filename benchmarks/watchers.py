@@ -9,8 +9,6 @@ all Vigil processes of the other two nodes, as a share of one core, from the pow
 browsers.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -7,8 +7,6 @@ The observer watches only one disk, on which nobody else writes: a new ext4 on a
 The writer belongs to no observed unit. Its own time for one file is measured with and without the observer.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ the key of that node's path to a disk. The parameter for the node is `plug`. `po
 have only that one. A parameter names the old parameter that it replaces.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """Reads and describes the options of a fence agent (FenceAgentAPI). It needs only the standard library."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 SHORT = {"-o": "action", "-n": "plug"}

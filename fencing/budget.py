@@ -10,8 +10,6 @@ everything else continues. The budget is free again after the window, or when an
 Requests of operators are never refused, and do not count.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 

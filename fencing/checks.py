@@ -7,8 +7,6 @@ not exist, one outlet for several nodes. Parameters of the agent itself are chec
 (`agents.runner.metadata.check_parameters`). This module only checks how the agent gets the target node.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Collection, Iterator, Mapping

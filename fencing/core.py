@@ -32,8 +32,6 @@ A host of libvirt must then also say that the guest has ended there (`fencing.mo
 This module has no clock, randomness or processes: `now_ms` and `epoch_s` are parameters, and effects are results.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

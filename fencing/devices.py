@@ -14,8 +14,6 @@ The agent gets the target node in the parameter that its metadata have for this 
 the administrator has set one of them, that value is used, and none is added.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -10,8 +10,6 @@ have used them:
 All times are on this node's monotonic clock.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from fencing.history import History

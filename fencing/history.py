@@ -15,8 +15,6 @@ Members tell each other when they have last seen a node return, because one that
 Ages refer to this node's own clock, since the clocks of others may be wrong by more than the duration of a fencing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import Final

@@ -5,8 +5,6 @@ Only the `on` after a reboot yields to others, because it hangs if the server is
 nothing else to do. If it is running already, it is interrupted. `fencing.pending_on` has it repeated later.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ valid for `LIST_VALID_MS`. If no member can get a new answer, the last one is us
 its plugs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -12,8 +12,6 @@ has moved away, it runs on a host that is not named, and the fencing fails. It a
 suspended, or if its process has not ended: `fence_virsh` calls all that "off".
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

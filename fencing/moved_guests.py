@@ -13,8 +13,6 @@ A `destroy` can fail and leave the guest "in shutdown", as when its disk hangs. 
 QEMU lives, and its last writes may still arrive. So right after a `destroy`, that state counts as "on".
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

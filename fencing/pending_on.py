@@ -15,8 +15,6 @@ The `on` pauses during every other request for the node. It is repeated for `REP
 working on the server by then. The record then stays for the status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -23,8 +23,6 @@ The member that is best placed to reach a device tries a round first. After all 
 them. The devices of a level may each need another member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

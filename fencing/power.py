@@ -6,8 +6,6 @@ actions `off`, `on` and `reboot`, and the parameters of the common library. So a
 say how it cycles the power, with the parameter `method`. Every other agent only gets the configured action.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -12,8 +12,6 @@ All members keep the same reports, and all follow the same schedule. Each waits 
 and each question restarts the wait of all. So one member asks. If the first has an earlier version, the next steps in.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -13,8 +13,6 @@ cluster there without it. So `fence_vigil_sbd` gets the list of nodes that were 
 tests/contracts/test_sbd_tools.py checks what this assumes of SBD's tools.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final

@@ -7,8 +7,6 @@ patterns or attributes, only the first counts. Levels of different kinds are nev
 node without levels may do so.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The input and the effects of the fencer. Effects are carried out in the given order. Times are in milliseconds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final

@@ -4,8 +4,6 @@ Exit codes: 0 after a normal stop, 1 after an internal error or a failed disk wr
 run with this setup. The last line on standard error (or in the log file) has the reason.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from pathlib import Path

@@ -17,8 +17,6 @@ A multicast belongs to the last view that `events()` has returned here. If the c
 answer is `Undelivered`, and the iterator returns the newer view next.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque
@@ -259,7 +257,7 @@ class MessagingClient:
                     event = self._whole(ipc.read_event(kind, body))
                     if event is not None:
                         self._events.put_nowait(event)
-        except (asyncio.IncompleteReadError, OSError):
+        except asyncio.IncompleteReadError, OSError:
             self.lost_reason = self.lost_reason or "the messaging daemon closed the connection"
         except Malformed as error:
             self.lost_reason = f"the messaging daemon sent nonsense: {error}"

@@ -4,8 +4,6 @@
 so that the process with the real-time priority stays small. It ignores unknown keys, because crm uses the same file.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from enum import StrEnum

@@ -4,8 +4,6 @@ The daemon performs the effects with sockets and files, the simulator in its own
 returned list matters: a write to disk comes before everything that relies on it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

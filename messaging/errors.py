@@ -6,8 +6,6 @@ MessagingError
   +-- SetupError        a person's: configuration, key ring, state or permissions; its text says what to do
 """
 
-from __future__ import annotations
-
 
 class MessagingError(Exception):
     """Base of all errors of this package."""

@@ -16,8 +16,6 @@ These rules are true for every view, at every member that installs it:
   they are still in `members`). A node that is gone without a goodbye was lost, and may still run resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Measures work without a clock, for tests of how it grows with the size of a cluster."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ A source file concerns the suites of its folder (`suites.FOLDERS`). A test conce
 of the tests that import it. A page also concerns the tests that name it, because they type its commands.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -4,8 +4,6 @@ Temporary folders have short names, because the path of a Unix socket has 107 by
 test failed.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import shutil

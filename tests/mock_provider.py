@@ -1,7 +1,5 @@
 """Starts the mock provider on loopback, with the servers n1, n2 and n3. See `crm.shell.lab.provider`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

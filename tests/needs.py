@@ -6,8 +6,6 @@ A need is one of `CAPABILITIES`, an OCF agent, a commit of the git history ("com
 from the root of the checkout), or a program.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import re

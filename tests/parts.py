@@ -8,8 +8,6 @@ A test whose needs are missing is skipped. Where VIGIL_TEST_REQUIRE_ALL is set (
 unless it lacks only what is outside the checkout.
 """
 
-from __future__ import annotations
-
 import os
 import textwrap
 from collections import Counter

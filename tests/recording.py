@@ -8,8 +8,6 @@ The record must outlive the faults: keep it outside the machine that loses its p
 `lost(parse(record), lines.split())` is empty if the service has kept its word.
 """
 
-from __future__ import annotations
-
 import argparse
 import bisect
 import itertools

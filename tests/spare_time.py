@@ -5,8 +5,6 @@ within its session, and each node of a test's lab has sessions of its own. So th
 the whole session is nice. Where the kernel has no autogroups, the nice value of the processes has the same effect.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

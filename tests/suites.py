@@ -3,8 +3,6 @@
 An entry of a suite is the beginning of a test's id below `tests/`: a folder, a file, or a test.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

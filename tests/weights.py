@@ -1,7 +1,5 @@
 """Reads the share of the processor that a running process has."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import NamedTuple

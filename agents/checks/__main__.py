@@ -1,7 +1,5 @@
 """Runs the checks of one round: `python -m agents.checks`. It loads only the modules that they need."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from importlib import import_module
 from typing import Final

@@ -4,8 +4,6 @@ Order matters in most files: for rules, sections, includes, and the variables of
 its lines have the form `name = value`, each with another name. This module has no I/O.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

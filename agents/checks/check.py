@@ -1,7 +1,5 @@
 """The values that the daemon exchanges with an inspection, with other members and with its clients."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -153,7 +151,7 @@ def stamp(path: str) -> str:
         found = os.lstat(path)
         if is_link := stat.S_ISLNK(found.st_mode):
             found = os.stat(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     is_setting = path.startswith(_CONFIGURATION) or path.endswith((*SETTINGS, "/resolved.json", *SCRIPTS))
     is_setting |= stat.S_ISREG(found.st_mode) and bool(found.st_mode & stat.S_IXUSR)

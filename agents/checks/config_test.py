@@ -5,8 +5,6 @@ Theory of operation. A test that has passed runs again when its settings or its 
 quote a password. So an obstacle only names the files in that output, and gives the command.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re
@@ -125,7 +123,7 @@ def _tried(
         return
     try:
         said = test.failure()
-    except (KeyError, FileNotFoundError, PermissionError):  # The inspection names a missing user or program.
+    except KeyError, FileNotFoundError, PermissionError:  # The inspection names a missing user or program.
         return
     if said is None or (comes_later and _is_excused(said, comes_later)):
         notes.put(test.item, key)

@@ -4,8 +4,6 @@ A disk is low if both its free share and its free amount are small. So neither a
 nor a small one that is empty. The room is that of an ordinary user, because services do not get root's reserve.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Collection, Iterable

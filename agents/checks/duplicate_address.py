@@ -8,8 +8,6 @@ An address with a virtual hardware address is asked on the parent. The macvlan i
 another master answers it with the same hardware address.
 """
 
-from __future__ import annotations
-
 import random
 import socket
 import struct

@@ -3,8 +3,6 @@
 Only FastCGI, SCGI and uwsgi count. A program behind a proxy for HTTP is an application of its own.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

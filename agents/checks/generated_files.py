@@ -8,8 +8,6 @@ without shipping it: a script of dpkg names it, or rpm lists it as a ghost. That
 check has found, because a person may replace it later.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import re

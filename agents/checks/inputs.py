@@ -8,8 +8,6 @@ those of other databases include name servers, so they are inspected in each rou
 need, which costs one inspection. It must change with each input: if an inspection gets a new one, add it here.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

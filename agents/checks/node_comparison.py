@@ -1,7 +1,5 @@
 """The conditions that concern several nodes. Each function takes the facts by node."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from typing import Final

@@ -1,7 +1,5 @@
 """What the check of one resource remembers on this node, from one round to the next and across boots."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -6,8 +6,6 @@ reset and for nftables' `reject`, and the same for firewalld's refusal and for a
 queue tells them apart (ip(7), IP_RECVERR). `tests/integration/packages/test_closed_ports.py` asks the kernel.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterable
@@ -80,7 +78,7 @@ def knock(kind: socket.SocketKind, own: str, host: str, port: int) -> Answer:
     try:
         family, _, _, _, target = socket.getaddrinfo(host, port, type=kind)[0]
         probe = socket.socket(family, kind)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return Answer.ABSENT
     with probe:
         with suppress(OSError):

@@ -1,7 +1,5 @@
 """The value for a condition that does not hold. Programs decide by its code, node and path, and never by its words."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections import Counter

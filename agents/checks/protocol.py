@@ -3,8 +3,6 @@
 A check that hangs or fails has no result, and does not hold up the others. Its earlier result then grows old.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ The kernel marks the file of such a process as deleted. A package that is instal
 does not count. Libraries do not count either: needrestart and `dnf needs-restarting` know them.
 """
 
-from __future__ import annotations
-
 import filecmp
 import os
 import re

@@ -4,8 +4,6 @@ Each monitor of that agent offers all of them to the kernel again, and keeps the
 of the resource, because that would take the addresses from each node in turn.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from agents.checks.problem import HostProblem, Unmet

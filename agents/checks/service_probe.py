@@ -1,7 +1,5 @@
 """Asks a service at its address, as a client would."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Sequence

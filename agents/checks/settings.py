@@ -8,8 +8,6 @@ how far each has drifted since. The drift is a difference of sums over the lines
 same drift, whatever else is in the file. `node_comparison.setting_differences` judges these marks.
 """
 
-from __future__ import annotations
-
 import glob
 import hashlib
 import os
@@ -187,7 +185,7 @@ def _content(path: str) -> bytes | None:
             return None
         with open(path, "rb") as file:
             return file.read(MAX_BYTES) + (b"\n%d" % found.st_size if found.st_size > MAX_BYTES else b"")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

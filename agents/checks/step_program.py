@@ -4,8 +4,6 @@ The last argument names the step. The job is a JSON object on standard input, an
 A step that cannot be done exits with 1, and says why on standard error.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable, Mapping

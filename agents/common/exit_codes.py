@@ -3,8 +3,6 @@
 This module imports nothing, so that the policy engine and the alerts can use it, too.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 TEXTS: Final = {

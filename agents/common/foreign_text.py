@@ -12,8 +12,6 @@ byte that is no UTF-8, as from `os.listdir`. It leaves its node in one of three 
 This module has no I/O.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable

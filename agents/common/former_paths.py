@@ -8,8 +8,6 @@ Such paths stand in users' programs, in systemd units that a release has written
 upgrade. So an entry is never removed.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import cache, partial
 from importlib import import_module

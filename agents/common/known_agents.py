@@ -9,8 +9,6 @@ exception: decisions about data need the original agent. An agent without a row 
 Each agent in `agents/ocf/` needs a row. A test compares the rows with the agents' meta-data.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Reads a secret from standard input. Unlike an argument, it does not appear in `ps`."""
 
-from __future__ import annotations
-
 import getpass
 import sys
 from typing import Final
@@ -14,7 +12,7 @@ def read(name: str) -> str:
     """Return the value without its line end. A terminal asks for it. Raise ValueError."""
     try:
         text = getpass.getpass(f"{name}: ") if sys.stdin.isatty() else sys.stdin.read(MAX_CHARACTERS + 1)
-    except (UnicodeDecodeError, EOFError):
+    except UnicodeDecodeError, EOFError:
         text = ""
     value = text.rstrip("\r\n")
     if not value or len(text) > MAX_CHARACTERS:

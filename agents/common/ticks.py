@@ -7,8 +7,6 @@ multiples are those of the time of day, which gives both daemons and all nodes t
 Timers still run on the monotonic clock, and the time of day is read only once. If it is wrong, only the saving is lost.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

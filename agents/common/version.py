@@ -4,8 +4,6 @@
 returns the version of the new files instead of that of the running program.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 VERSION: Final = "0.6.0"

@@ -1,7 +1,5 @@
 """The lasting conditions of the databases that have a wizard. Their keepers watch the replication."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from importlib import import_module
 from typing import Final

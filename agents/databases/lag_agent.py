@@ -8,8 +8,6 @@ Each change of a public attribute makes the cluster decide again, so the delay i
 monitor writes the attributes, because the cluster forgets them when its daemons restart.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys
@@ -135,7 +133,7 @@ class Replication(Agent):
     def _delay_since_reached(self, own: Answer) -> str:
         try:
             since_s = int(time.time()) - int(self.file("reached").read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return "behind"
         return _step(max(since_s, own.applying_s, LACKING_S))
 

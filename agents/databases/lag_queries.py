@@ -3,8 +3,6 @@
 A question that fails is no answer: it raises `NoAnswer` with the words of the database's client.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 That user controls the data folder and its links, so root must not write there. Peer authentication also needs its id.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import subprocess

@@ -5,8 +5,6 @@
 `stop` does not rely on the keeper, because a failed stop costs the node.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import select

@@ -1,7 +1,5 @@
 """Wakes a resting keeper when a process ends, or when something is written in a folder."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from contextlib import suppress

@@ -6,8 +6,6 @@ once. Superseded data are deleted when their replacement is entitled, or earlier
 never deleted: without room beside them, the copy waits, and the server runs on.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from pathlib import Path

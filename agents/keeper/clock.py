@@ -1,7 +1,5 @@
 """The time of a keeper. A test gives it another clock, and so decides what happens while the keeper waits."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 

@@ -3,8 +3,6 @@
 The command-line tools cannot replace a value only if it is unchanged, and each call would start a process.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -8,8 +8,6 @@ Nobody can put a snapshot under a running server. So the comparison ends when th
 it never delays a failover.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

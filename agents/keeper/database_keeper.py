@@ -4,8 +4,6 @@ A promotion that still waits for a replay at the end of its action counts as don
 would make the cluster restart the server, and the replay of a long statement would begin again each time.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress

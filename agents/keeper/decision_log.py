@@ -1,7 +1,5 @@
 """Puts into words what the keeper of a database has based a decision on (sans-I/O). The lines go to the log."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from agents.keeper.facts import Copy, Notes, Position, Report

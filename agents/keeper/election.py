@@ -6,8 +6,6 @@ is older than the last commit. The candidate streams from a copy that is ahead, 
 cluster may choose any standby, and a copy that is never promoted can still supply the last writes.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Final

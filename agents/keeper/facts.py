@@ -1,7 +1,5 @@
 """Defines what a node notes on its disk, what it tells the other nodes, and what it sees of its own copy."""
 
-from __future__ import annotations
-
 import json
 from enum import StrEnum
 from functools import lru_cache
@@ -222,7 +220,7 @@ def parse_notes(text: str) -> Notes | None:
             past=past._replace(end=Position(*past.end)),
             attempt=replication_record.parse(each.get("attempt", "")),
         )
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         return None
 
 
@@ -240,7 +238,7 @@ def parse_report(text: str) -> Report | None:
         reached = Position(*map(int, each.get("reached", NOWHERE)))
         report = report._replace(reached=reached, rising=bool(each.get("rising")))
         return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
 
 

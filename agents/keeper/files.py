@@ -1,7 +1,5 @@
 """Reads and writes the files of a keeper, and keeps its notes."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ The keeper hands over a snapshot after each round, and one thread answers from i
 server.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from http import HTTPStatus

@@ -4,8 +4,6 @@ Replication uses the first link. While the heartbeats show that this one is cut,
 pulled cable would leave the standby behind, and the service could not leave the node without a cable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import ip_address

@@ -4,8 +4,6 @@ One thread does all three, so a request never meets a round. A request is one li
 why it has failed, and is an empty line after a success.
 """
 
-from __future__ import annotations
-
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -56,7 +54,7 @@ class Loop(ABC):
         while True:
             try:
                 return attempt()
-            except (NoQuorum, Outpaced, Breach):
+            except NoQuorum, Outpaced, Breach:
                 raise
             except NotNow as error:
                 self._clock.sleep(pause_s(error))

@@ -1,7 +1,5 @@
 """Names the parameters that each agent for a replicated database defines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -5,8 +5,6 @@ end the promotion, too. The former record is stored again only with proof that t
 does the work on its kind of server, and supplies that proof.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 

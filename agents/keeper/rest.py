@@ -8,8 +8,6 @@ server that hangs, is found by a glance. A whole round follows after `POLL_S` at
 A rest decides nothing. It only ends, and the rounds judge what has happened.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol

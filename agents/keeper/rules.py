@@ -26,8 +26,6 @@ A copy that was writable without the cluster is a stranger, unless it is the las
 data are kept. `is_superseded` alone decides which data may be deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple

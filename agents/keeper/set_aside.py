@@ -4,8 +4,6 @@ Theory of operation. Data stay on their own file system, so setting them aside n
 folder beside their own. If their own is a mount point, they go to a hidden folder inside it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

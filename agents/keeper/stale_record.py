@@ -4,8 +4,6 @@ Nobody has watched the copies in between, so the record in the CIB is void. It o
 copy has noted beside its data, and what has happened to these data, counts instead. A promotion ends this state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from agents.common.formats.replication_record import ReplicationRecord

@@ -4,8 +4,6 @@ A standby is compared with earlier positions of the primary, because a busy prim
 harder to get in than to stay, so a slow standby does not stop the commits again and again.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Mapping
 

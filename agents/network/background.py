@@ -4,8 +4,6 @@ The agent starts, watches and stops the process. The process has the agent's env
 parameters, and no secret is in its command line. What it prints goes to the node's log at the next monitor.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ while one of them is down. systemd keeps a link for each service that runs (`age
 only while a link is missing. A port that stays closed fails its monitor.
 """
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys
@@ -68,7 +66,7 @@ class ProbePort(Agent):
             return False
         try:
             shown = self.run("systemctl", "show", "-p", "ActiveState,Job", "--", unit, timeout_s=SYSTEMD_S)
-        except (AgentFailure, subprocess.SubprocessError):  # A busy systemd must not take the clients away.
+        except AgentFailure, subprocess.SubprocessError:  # A busy systemd must not take the clients away.
             return False
         return parts.is_down(dict(line.partition("=")[::2] for line in shown.splitlines()))
 

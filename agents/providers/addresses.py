@@ -7,8 +7,6 @@ Hetzner replaces the whole list of a server's aliases, and has no conditional re
 can undo each other's change, or be refused for an entry that has just moved. Both end with a new round.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -8,8 +8,6 @@ The client gets its key and its endpoint as arguments. It reads none of the mach
 metadata service.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address, ip_network

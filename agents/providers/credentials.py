@@ -1,7 +1,5 @@
 """Reads a provider's credential from a file as people save it."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ What we rely on is in Hetzner's API reference: a change returns an action, which
 while an action runs. `change_alias_ips` replaces all aliases of a server in one network. A floating IPv6 is a /64.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import wraps
 from ipaddress import ip_address, ip_network

@@ -5,8 +5,6 @@ callers decide about repeats, because a repeated power-off needs a new look at t
 `ProviderError`, so no caller can take an error for an answer.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The table of providers. It needs only the standard library."""
 
-from __future__ import annotations
-
 import site
 import sys
 from collections.abc import Mapping

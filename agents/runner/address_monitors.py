@@ -9,8 +9,6 @@ the check of a spare. Probes always run the agent, because a start relies on the
 a file of the same name replaces, or whose monitor has more to do, such as routes and announcements.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time
@@ -104,7 +102,7 @@ def _see(parameters: Mapping[str, str], environment: Mapping[str, str], code: Oc
     try:
         wanted = {ip_address(each.ip) for each in address_list.read(parameters)}
         places = find_places(wanted)
-    except (OSError, ValueError):  # The agent says what is wrong.
+    except OSError, ValueError:  # The agent says what is wrong.
         return None
     usable = {each.packed for each in places if each.is_usable}
     fits = usable == {each.packed for each in wanted} if code is OcfCode.OK else not places

@@ -7,8 +7,6 @@ than their agent advises.
 ones are installed.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Callable, Collection, Mapping
 from typing import Final

@@ -4,8 +4,6 @@ Theory of operation. Files in the folders of `AgentPaths` are agents if they are
 started for the list. Only the list of systemd units needs a call of `systemctl`. A name in several folders counts once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterable

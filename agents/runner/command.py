@@ -6,8 +6,6 @@ an `Ended` to a result in OCF terms. It starts no processes. The runner does eve
 before an agent even runs are converted here.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -11,8 +11,6 @@ resource. `MAX_AT_ONCE` is the only limit here. It prevents that many probes sta
 operations have a limit of their own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

@@ -11,8 +11,6 @@ Parameters become `OCF_RESKEY_NAME`. Meta-attributes keep their `CRM_meta_` and 
 LSB scripts and systemd units get no parameters, because they have none.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping

@@ -14,8 +14,6 @@ one monitor, and missing news costs one interval.
 Other agents are not watched. Log rotation and packages restart their daemons, and nothing tells that from a crash.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
@@ -68,7 +66,7 @@ class ExitWatch:
                 self._interfaces.watch(resource, link)
             elif agent.standard == Standard.OCF:
                 self._watch_process(resource, agent)
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             pass  # There is no systemd, no pid file, or no process.
         except OSError as error:
             if not self._refused:

@@ -1,7 +1,5 @@
 """Runs programs for the steps of a set-up, and tells what this machine has. A failure raises `StepError`."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import shutil

@@ -10,8 +10,6 @@ A keeper's verdict is not even read at each interval. A new verdict and the end 
 An agent that is traced, or that a file of the same name replaces, always runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

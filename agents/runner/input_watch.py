@@ -7,8 +7,6 @@ As in `agents.runner.exit_watch`, the news is only a reason to run a monitor.
 * The agents with a keeper read its verdict and its news.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable, Mapping

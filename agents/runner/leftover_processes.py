@@ -15,8 +15,6 @@ It must never end a healthy daemon that an agent has started for others, such as
 Nothing is stored. After a restart of the daemon, the next successful monitor finds the main processes again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

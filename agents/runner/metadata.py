@@ -11,8 +11,6 @@ usual actions.
 `check_parameters` compares configured parameters with the description, and reports all problems together.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Iterable, Mapping

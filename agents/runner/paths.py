@@ -8,8 +8,6 @@ call `AgentPaths.from_environment()`. Providers are in a list of folders with th
 there.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Nobody knows where an unknown agent ends and its service begins, so it keeps the
 weight for `LIMIT_S`, and only `AT_ONCE` have it together. So agents that run away cannot starve the machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

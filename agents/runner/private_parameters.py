@@ -4,8 +4,6 @@ Few agents mark any, and to run one for its meta-data takes up to 200 ms. So an 
 its meta-data, and no such mark.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -15,8 +15,6 @@ Ending a group is safe although process ids are used again. The kernel does not 
 with that number exists, and we reap the child only afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -296,7 +294,7 @@ def signal_group(pgid: int, number: signal.Signals) -> bool:
     """Send a signal to a process group. Return False if the group has ended, or belongs to another user."""
     try:
         os.killpg(pgid, number)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         return False
     return True
 
@@ -385,7 +383,7 @@ def youngest_command(pgid: int) -> str:
                 continue
             words = _command_line(folder)
             first = not str((folder / "fd/0").readlink()).startswith("pipe:")
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             continue
         # A subshell has the agent's own command line.
         if words and words != leader and words.partition(" ")[0].rpartition("/")[2] not in _HELPERS:

@@ -6,8 +6,6 @@ proxies and search paths that a login shell does not have. So the daemon writes 
 credentials, so only root may read it. If neither can be read, a program uses its own environment.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping
@@ -46,7 +44,7 @@ def _write(path: Path, values: Mapping[str, str], mode: int) -> None:
 def _read(path: Path) -> dict[str, str]:
     try:
         found: Any = json.loads(path.read_text(encoding="ascii"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
     if not isinstance(found, dict):
         return {}

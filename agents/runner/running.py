@@ -18,8 +18,6 @@ the resource a second time. All other operations run without a file. Above all, 
 stop gets the node fenced.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -152,7 +150,7 @@ class RunningAgents:
                 token=str(record["token"]),
                 pid=int(tail.strip() or 0),
             )
-        except (OSError, ValueError, KeyError, TypeError):
+        except OSError, ValueError, KeyError, TypeError:
             path.unlink(missing_ok=True)
             return None
 

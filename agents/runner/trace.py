@@ -6,8 +6,6 @@ own output and exit code do not change. An agent of `agents.sdk` begins as a she
 (`agents.sdk.tracing`). Agents in other languages run as usual.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Asks systemd for the properties of a unit."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from agents.runner.host import run

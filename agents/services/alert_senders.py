@@ -7,8 +7,6 @@ far below the cluster's own (30 s), so that a dead server is reported as such. T
 accepted the alert, 1 with a line on standard error if not, and 2 for a wrong configuration.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json
@@ -229,7 +227,7 @@ def post(
                 asked_s = min(RATE_LIMIT_S, left_s / 2)
         except http.client.InvalidURL:  # The text of this exception contains the URL, which may be a secret.
             raise Wrong("the recipient is no URL that can be used; expected http(s)://HOST[:PORT]/PATH") from None
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             if attempt + 1 == tries:
                 raise
         sleep(max(asked_s, 0.5 * 2**attempt))
@@ -242,7 +240,7 @@ def _retry_after_s(value: str, server_date: str) -> float:
     try:
         then, now = parsedate_tz(value), parsedate_tz(server_date)
         return max(0, mktime_tz(then) - (mktime_tz(now) if now else time.time())) if then else 0
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0
 
 

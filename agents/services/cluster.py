@@ -1,7 +1,5 @@
 """Reads from the output of `crm_mon` where resources run. The agent `Template` uses this."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The agent ocf:vigil:Process: runs any command as a service."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

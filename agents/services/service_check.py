@@ -12,8 +12,6 @@ take its marker along. So a monitor only reports that, until `maintenance_time` 
 beginning. Only a good answer ends that time, so an application that alternates between 503 and silence fails, too.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time
@@ -119,7 +117,7 @@ class ServiceCheck(Agent):
         file = self.file("page")
         try:
             began, began_s = map(float, file.read_text(encoding="ascii").split())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             began, began_s = time.monotonic(), time.time()
             file.write_text(f"{began} {began_s}\n", encoding="ascii")
             self.log(f"the check gets 503. That counts as maintenance for {self.maintenance_time} s", "WARNING")

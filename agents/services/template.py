@@ -1,7 +1,5 @@
 """ocf:vigil:Template: a file that follows what the cluster runs."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

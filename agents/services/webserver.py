@@ -13,8 +13,6 @@ the same port, is no success. `stop` returns when the process has ended.
 """
 
 # ruff: noqa: PTH105, PTH108, PTH110, PTH123
-from __future__ import annotations
-
 import _socket
 import _thread
 import os
@@ -110,7 +108,7 @@ def running_pid(settings: Settings) -> int | None:
         with open(settings.pidfile) as file:
             pid, started = file.read().split()
         return int(pid) if started_at(int(pid)) == started else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

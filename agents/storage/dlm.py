@@ -8,8 +8,6 @@ state reports a failure and cannot stop, so the cluster fences it.
 The daemon looks for `dlm_stonith` in the PATH that it inherits, and finds Vigil's (`crm.daemon.base.commands`).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex
@@ -93,6 +91,6 @@ def _has_own_messaging() -> bool:
     """Return whether this node's Vigil runs without corosync. By hand, without a daemon, the result is False."""
     try:
         resolved = json.loads(Path(os.environ["VIGIL_RUN_DIR"], "resolved.json").read_bytes())
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return False
     return bool(resolved["cluster"].get("messaging") != "corosync")

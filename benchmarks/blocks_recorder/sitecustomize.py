@@ -6,8 +6,6 @@ than `LEAST_MS` becomes a line of JSON in the folder VIGIL_BLOCKS, with the stac
 meanwhile.
 """
 
-from __future__ import annotations
-
 import collections
 import json
 import os

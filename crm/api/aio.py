@@ -10,8 +10,6 @@ A reader task passes each answer to the request with its id. When the connection
 with `slow-client` when its consumer leaves `MAX_WAITING_EVENTS` events unread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A request as its handler sees it: the method, the parameters, and the user who asks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass

@@ -7,8 +7,6 @@
 older version.
 """
 
-from __future__ import annotations
-
 from agents.common.ipc import client
 from agents.common.ipc.client import (
     COMMANDS_FOLDER,

@@ -13,8 +13,6 @@ traceback, the client gets `internal`, and the daemon continues. The broad `exce
 border.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,8 +3,6 @@
 Every client gets a status code. The trailing metadata has all details.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

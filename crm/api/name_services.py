@@ -5,8 +5,6 @@ and that server may be a service of this cluster. So look-ups have their own thr
 the event loop nor occupy the threads that write to the disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Sequence
@@ -57,7 +55,7 @@ def remember_host(host: str, port: int) -> None:
 def _numeric(host: str, port: int) -> Addresses:
     try:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-    except (OSError, ValueError, OverflowError):  # the real look-up reports what is wrong
+    except OSError, ValueError, OverflowError:  # the real look-up reports what is wrong
         return ()
 
 

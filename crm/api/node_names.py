@@ -1,7 +1,5 @@
 """Matches the names of nodes without regard to case, as Pacemaker does. Agents such as pgsql rely on this."""
 
-from __future__ import annotations
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable

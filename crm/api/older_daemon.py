@@ -6,8 +6,6 @@ is root or hacluster in this case, so it gains no permission. The check is stric
 needs permission for the whole CIB, or for the whole status section.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Finds out which user is at the other end of a Unix socket, and which groups the user has."""
 
-from __future__ import annotations
-
 import asyncio
 import grp
 import os
@@ -55,7 +53,7 @@ def _groups_of_user(who: int | str) -> tuple[int, ...]:
     try:
         user = pwd.getpwnam(who) if isinstance(who, str) else pwd.getpwuid(who)
         return tuple(os.getgrouplist(user.pw_name, user.pw_gid))
-    except (KeyError, OSError, ValueError):
+    except KeyError, OSError, ValueError:
         return ()
 
 

@@ -8,8 +8,6 @@ without rights of its own. It first names the user of a connection (`login`), an
 `crm.api.connection` serves each accepted client, and `crm.api.calls` has the types that handlers get.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -10,8 +10,6 @@ two, so that changes by others stay. A shadow that began empty has no such file.
 module, so it imports only os.
 """
 
-from __future__ import annotations
-
 import os
 
 FOLDER = "~/.local/state/vigil/shadows"

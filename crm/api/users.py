@@ -1,7 +1,5 @@
 """Returns users and groups of this machine by name, for the access control lists."""
 
-from __future__ import annotations
-
 import contextlib
 import grp
 import os
@@ -28,6 +26,6 @@ def groups_of(user: str) -> tuple[str, ...]:
     """Return the groups of a user; none when this machine does not know the user."""
     try:
         entry = pwd.getpwnam(user)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return ()
     return group_names(tuple(os.getgrouplist(user, entry.pw_gid)))

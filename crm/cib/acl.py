@@ -16,8 +16,6 @@ The checks are a part of applying an operation, so all members come to the same 
 The tests have the results of trying Pacemaker's own tools.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from copy import deepcopy
@@ -244,7 +242,7 @@ def _selected(document: etree._Element, permission: etree._Element) -> list[etre
 def _by_xpath(document: etree._Element, expression: str) -> list[etree._Element]:
     try:
         found = document.getroottree().xpath(expression)
-    except (etree.XPathError, ValueError):
+    except etree.XPathError, ValueError:
         return []
     chosen: list[etree._Element] = []
     for item in found if isinstance(found, list) else []:

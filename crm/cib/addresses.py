@@ -1,7 +1,5 @@
 """Says which IP address a resource sets."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from agents.common.known_agents import Kind

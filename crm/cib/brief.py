@@ -5,8 +5,6 @@ MB of text. These are left out. After an operation, only its resource has change
 some resources alone. The result is not suitable for decisions, because the policy engine would probe again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from copy import deepcopy
 from typing import Final, cast

@@ -4,8 +4,6 @@ that it has.
 Each value has one spelling here, so that callers can compare texts.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import posixpath
 import shlex

@@ -1,7 +1,5 @@
 """A short form of `Reader.is_unique`, for a single clone."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib.settings import Reader

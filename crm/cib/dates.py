@@ -8,8 +8,6 @@ Parsers return None for invalid text. `interval_ms` and `timeout_ms` return the 
 Spec: Intervals and timeouts; Dates; Date expressions.
 """
 
-from __future__ import annotations
-
 import calendar
 import re
 import time
@@ -123,7 +121,7 @@ def ahead_of_utc(moment: int) -> int:
     """
     try:
         return time.localtime(moment).tm_gmtoff
-    except (OverflowError, OSError, ValueError):
+    except OverflowError, OSError, ValueError:
         return 0
 
 
@@ -207,7 +205,7 @@ def add_duration(start: int, duration: _Element, offset: int = 0) -> int | None:
             month = day.year * 12 + day.month - 1 + amounts["months"]
             year, month = month // 12, month % 12 + 1
             day = date(year, month, min(day.day, calendar.monthrange(year, month)[1]))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     result = (day.toordinal() - _EPOCH) * DAY + start % DAY - offset
     result += (amounts["weeks"] * 7 + amounts["days"]) * DAY

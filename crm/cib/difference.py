@@ -9,8 +9,6 @@ The steps form one transaction. Deletions come first, so that moved elements can
 If the steps are too many for one transaction, the changed sections are replaced as a whole.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from lxml import etree

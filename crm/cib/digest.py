@@ -13,8 +13,6 @@ Programs differ in how they escape a value in that text. Vigil writes one spelli
 neither an upgrade nor a takeover restarts a resource.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from typing import Final

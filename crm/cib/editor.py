@@ -10,8 +10,6 @@ search. It also has the references to each id. So when an element is removed, th
 known. The status is not in the index, because the same ids appear on each node there (`lrm_resource`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

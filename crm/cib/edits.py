@@ -1,7 +1,5 @@
 """The change that each kind of operation makes in a CIB. `crm.cib.operations` checks it and sets the version."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final

@@ -9,8 +9,6 @@ does not decide, they are in the reverse order of the document.
 Spec: Operation keys; Order of history entries; Entries that count; After all entries of a resource on a node.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cmp_to_key
 from typing import TYPE_CHECKING, Final

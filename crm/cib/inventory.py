@@ -3,8 +3,6 @@
 A pass over 10,000 primitives takes some 30 ms. Each part would otherwise make its own after every change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

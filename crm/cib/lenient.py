@@ -4,8 +4,6 @@ Existing configurations rely on that. The parsers read numbers at the beginning 
 values to the allowed range. `crm.cib.values` has the stricter tests for a new configuration.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

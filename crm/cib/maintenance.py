@@ -1,7 +1,5 @@
 """Tells from the settings whether the cluster leaves a resource alone, without a run of the policy engine."""
 
-from __future__ import annotations
-
 from crm.cib.settings import Reader
 
 

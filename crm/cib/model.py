@@ -8,8 +8,6 @@ depending on its place: `rule` in a location constraint is not the same as elsew
 References are a part of the grammar: an attribute has the set of tags that it may refer to.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

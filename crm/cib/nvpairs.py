@@ -5,8 +5,6 @@ changed in place. Unless one of them holds at all times, a pair is added to the 
 set. So ids stay the same, and new ones have names that users of the shell know: `web-meta_attributes-target-role`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from typing import Final

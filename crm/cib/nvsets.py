@@ -12,8 +12,6 @@ function that finds the element.
 Spec: References by id-ref; Sets of name-value pairs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeAlias

@@ -1,7 +1,5 @@
 """An operation on a CIB, and its two possible results. `crm.cib.operations` applies it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

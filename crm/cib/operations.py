@@ -14,8 +14,6 @@ operation without an effect changes no version. The version never decreases: a r
 document is refused.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import replace
 

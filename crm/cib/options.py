@@ -10,8 +10,6 @@ it is `crm.policy.options`. Other parts ask `crm.cib.settings`, which takes type
 Then run `pytest tests/unit/crm/shell/test_options_reference.py`, which names everything that is still missing.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

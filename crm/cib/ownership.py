@@ -14,8 +14,6 @@ present, which no such copy can know:
 replaced in any way. A part ends with its node or resource.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from copy import deepcopy

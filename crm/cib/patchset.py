@@ -11,8 +11,6 @@ A patch has the versions before and after it, and the MD5 of the resulting docum
 `apply` works on a copy, so a patch that does not fit changes nothing.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator

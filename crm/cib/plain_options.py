@@ -1,7 +1,5 @@
 """Two short forms for the parts that have no clock. `crm.cib.settings` does the work."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib.lenient import INFINITY as INFINITY

@@ -4,8 +4,6 @@ Every check of a document returns all its report items at once and prints nothin
 or compare them. Each item has a code for programs and a message for people. The message names the expected value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

@@ -12,8 +12,6 @@ The remaining conditions are not evaluated, and add no times.
 Spec: Rules.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

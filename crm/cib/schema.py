@@ -9,8 +9,6 @@ change a document that already has the new syntax.
 This module writes nothing. The status section has no schema.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

@@ -13,8 +13,6 @@ clock.
 A `Reader` remembers what it has looked up. Make a new one after a change of the document.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

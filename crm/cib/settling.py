@@ -8,8 +8,6 @@ restored as it is. Sets, scores and rules are the user's own work. They stay, an
 The node that gets a request adds these steps to it. So members of every version apply the same operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@ executor and the interlock follow the operations themselves, and not their histo
 compares all four.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final

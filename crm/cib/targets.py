@@ -5,8 +5,6 @@ scope, if one is given) with the tag and the id of the given XML. Elements witho
 one has it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

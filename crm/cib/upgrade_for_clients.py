@@ -6,8 +6,6 @@ their machines have. So the node that gets the request computes the changes of t
 a transaction of normal operations, for the configuration that it has read.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING

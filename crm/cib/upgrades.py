@@ -4,8 +4,6 @@ Each function gets a `Conversion`, which has the configuration to be changed in 
 documentation of its schema changes defines the meaning of old syntax.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from copy import deepcopy

@@ -4,8 +4,6 @@ Scores, booleans, intervals and dates follow Pacemaker's syntax. These tests are
 stricter than the policy engine, which reads `10abc` as 10. A value that is only partly understood is a mistake.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

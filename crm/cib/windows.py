@@ -8,8 +8,6 @@ A set is a window if its id begins with `maintenance-window`. The DC removes a w
 maintenance that is written in another way ends the window (`crm.cib.settling`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -15,8 +15,6 @@ removed. Code that walks through a tree uses `elements()` or `iterchildren("*")`
 This module has no clock, reads only the requested file, and does not know the meaning of elements.
 """
 
-from __future__ import annotations
-
 import codecs
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """`Cluster`: the methods of the network API as typed Python functions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from types import TracebackType

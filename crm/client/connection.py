@@ -3,8 +3,6 @@
 Nodes that cannot be reached are skipped. A refusal ends the search, since every node of the cluster would refuse too.
 """
 
-from __future__ import annotations
-
 import datetime
 import os
 import threading

@@ -1,7 +1,5 @@
 """Reads the addresses of hosts as users type them, and explains why a host cannot be reached."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from typing import Final

@@ -5,8 +5,6 @@ networks. Each connection becomes one call of the gateway's `Connect`, which car
 arrive in the daemon's own format for errors.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

@@ -9,8 +9,6 @@
 `edit`, `adopt` and `table` keep everything else in the file as it is written.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Parse hosts and ports as they are written in `vigil.toml`."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 

@@ -5,8 +5,6 @@ comments. Then the result is checked: it must have the other file's timers, link
 changed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from crm.config import document

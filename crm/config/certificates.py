@@ -17,8 +17,6 @@ This module reads no files and no clock.
 docs/internals/decisions/0010-certificates-from-the-clusters-key.md has the reasons.
 """
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Checks a whole document: first each section alone, then nodes, links, timers and quorum together."""
 
-from __future__ import annotations
-
 import re
 import socket
 from contextlib import suppress

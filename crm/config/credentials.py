@@ -10,8 +10,6 @@ of loading the libraries for certificates. The ROLE `authority` prints the certi
 hosts.
 """
 
-from __future__ import annotations
-
 import datetime
 import os
 import stat

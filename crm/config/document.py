@@ -4,8 +4,6 @@ tomlkit counts the comments above a table's header as the end of the table befor
 below. So these functions keep that end, the *tail*, in its place when a table is replaced, added or removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping
 from itertools import pairwise
 from typing import Any

@@ -5,8 +5,6 @@ have defaults that depend on the nodes (`expected_votes`, `two_node`, `wait_for_
 repeat the old default.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ The name server may even be a service of this cluster, or still without power wh
 configuration. A name without an answer keeps its last known address.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import threading
@@ -126,5 +124,5 @@ def _last(state_dir: Path) -> dict[str, str]:
     try:
         kept = json.loads((state_dir / FILE).read_text(encoding="utf-8"))
         return {str(host): str(address) for host, address in json.loads(kept["resolved"])["hosts"].items()}
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return {}

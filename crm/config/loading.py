@@ -1,7 +1,5 @@
 """Creates a checked configuration from a file, from text, or from names and addresses."""
 
-from __future__ import annotations
-
 import codecs
 import tomllib
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 `load` returns it, and the daemons read it from RUN_DIR/resolved.json.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Finds the line of each key in a TOML document, since tomllib returns only values."""
 
-from __future__ import annotations
-
 import re
 
 from crm.config.problems import Problem

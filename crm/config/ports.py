@@ -1,7 +1,5 @@
 """Chooses the ports of links. A link also listens on TCP, so it must not get the port of another service of Vigil."""
 
-from __future__ import annotations
-
 from itertools import count, islice
 from typing import Final, NamedTuple
 

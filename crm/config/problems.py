@@ -1,7 +1,5 @@
 """Collects the problems of a file with their lines, so that all are shown at once."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Resolves votes and the defaults that depend on the number of nodes, and checks which rules exclude each other."""
 
-from __future__ import annotations
-
 from crm.config.model import Quorum, Timers
 from crm.config.problems import Problems, shown
 from crm.config.sections import NodeSection, QuorumSection

@@ -7,8 +7,6 @@ each node. `tests/unit/test_release_table.py` fails if the source offers somethi
 A new method of the daemon needs no row. An older node answers `unknown-method`, and `too_old` has the sentence for it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

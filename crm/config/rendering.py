@@ -1,7 +1,5 @@
 """Writes a configuration as a commented vigil.toml."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ A check loads libraries that take longer than everything else that vigild does. 
 same path, the same host name and the same code. This module only uses the standard library, because vigild does.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import json
@@ -29,7 +27,7 @@ class Kept:
         try:
             with open(config, encoding="utf-8") as file:  # noqa: PTH123
                 source = file.read()
-        except (OSError, UnicodeDecodeError):
+        except OSError, UnicodeDecodeError:
             source = ""  # the check reports the error
         self._folder = _state_dir(source)
         self._path = os.path.join(self._folder, FILE)  # noqa: PTH118
@@ -52,7 +50,7 @@ class Kept:
             with open(self._path, encoding="utf-8") as file:  # noqa: PTH123
                 kept = json.load(file)
             return list(kept["key"]), str(kept["resolved"])
-        except (OSError, ValueError, KeyError, TypeError):
+        except OSError, ValueError, KeyError, TypeError:
             return [], ""
 
     def write(self, text: str) -> None:

@@ -4,8 +4,6 @@ People paste lines from web pages and mails, and write files by the rules of oth
 speak of its own grammar, so `_HINTS` adds what the line should look like.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from typing import Final

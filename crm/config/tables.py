@@ -1,7 +1,5 @@
 """Replace the watchdog, the tie-breaker or the timers in a vigil.toml, and keep everything else as it is written."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

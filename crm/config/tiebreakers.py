@@ -1,7 +1,5 @@
 """Resolves the settings of each kind of tie-breaker, and checks that its times fit those of the failure detector."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from crm.config.addresses import is_loopback, parse_endpoint

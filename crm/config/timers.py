@@ -4,8 +4,6 @@ All timers follow from one desired failover time: `deadtime` is the part of it f
 `warntime`, `initdead` and `vouch` follow from deadtime, and so do the times of every tie-breaker (`tiebreakers`).
 """
 
-from __future__ import annotations
-
 from crm.config.model import DEFAULT_DEADTIME_MS, Timers
 from crm.config.problems import Problems
 from crm.config.sections import TimersSection

@@ -1,7 +1,5 @@
 """Check the settings of a node's watchdog, and compute its timeout."""
 
-from __future__ import annotations
-
 from crm.config.model import Watchdog
 from crm.config.problems import Problems
 from crm.config.sections import TimersSection, WatchdogSection

@@ -7,8 +7,6 @@ on which it is typed.
 A text of an agent or of a daemon has no such value. There, a pattern finds the commands.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

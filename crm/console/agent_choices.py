@@ -4,8 +4,6 @@ To run hundreds of agents for their meta-data takes long. So a description is re
 there in plain text. Only the other resource agents are run, once.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterator

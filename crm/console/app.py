@@ -4,8 +4,6 @@ Most browsers only show the overview. So the other pages, and the parts of the p
 at their first request.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import logging
@@ -73,7 +71,7 @@ async def explain_faults(request: web.Request, handler: Handler) -> web.StreamRe
     """Answer with an error page if the console itself has a fault. The log has the details."""
     try:
         return await handler(request)
-    except (web.HTTPException, ConnectionError):
+    except web.HTTPException, ConnectionError:
         raise
     except Exception:
         if request.path.startswith("/live"):  # its answer has begun

@@ -3,8 +3,6 @@
 The configuration, the results of the checks and each rehearsed death are read once, however many services ask.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy

@@ -4,8 +4,6 @@ So the words are the same for the shell, the console and any other client. They 
 it may be a secret. This module has no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read who has changed what and why, from the versions of the configuration on this node's disk."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable, Collection, Iterator, Sequence

@@ -4,8 +4,6 @@ It listens on a TCP port with HTTPS, on a Unix socket with plain HTTP, or on bot
 `ssh -L 5414:/run/vigil-console/socket NODE` and for the lab.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

@@ -5,8 +5,6 @@ Theory of operation. A page has no actions of its own. It has command lines, suc
 agrees. So users learn the commands from the console, and each proposal of `crm why` can be a button.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field

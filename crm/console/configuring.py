@@ -1,7 +1,5 @@
 """Define the addresses of the pages that change the configuration, and guard their entries."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING

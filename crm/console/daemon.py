@@ -1,7 +1,5 @@
 """Send requests to the daemon of this node in the name of a logged-in user."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable

@@ -6,8 +6,6 @@ difference, and what the cluster would do. `changed` returns the configuration a
 accepts a draft if the configuration has not changed since the check.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ node died, the story begins with its last heartbeat, because its services were a
 I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

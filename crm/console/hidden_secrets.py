@@ -11,8 +11,6 @@ tell whose draft it is after the session has ended.
 `agents.common.secrecy` says what is secret.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -121,7 +119,7 @@ def _decrypted(key: bytes, text: str) -> str:
     try:
         data = base64.b64decode(text, validate=True)
         return AESGCM(key).decrypt(data[:NONCE_BYTES], data[NONCE_BYTES:], None).decode()
-    except (ValueError, InvalidTag):
+    except ValueError, InvalidTag:
         return ""
 
 

@@ -5,8 +5,6 @@ it has enough stories. A story belongs to the page on which it begins. The readi
 page, so that stories at its edges are complete.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 

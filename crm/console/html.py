@@ -1,7 +1,5 @@
 """Create HTML from templates. All text is escaped."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import time

@@ -1,7 +1,5 @@
 """Run the actions that users start from pages, and keep their results."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

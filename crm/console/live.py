@@ -8,8 +8,6 @@ ids. A browser only gets the parts that have changed. Browsers that show the sam
 created once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc
@@ -383,7 +381,7 @@ class Watches:
 
     async def stream(
         self, user: str, viewer: Viewer, state: str = "", linger_s: float = 0
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield server-sent events until the browser disconnects or the session ends.
 
         `state`: the digest of the parts with which the page was loaded. `linger_s`: how long the status stays current

@@ -4,8 +4,6 @@ Theory of operation. `crm.core.events.words` has the sentences of the log, with 
 the sentences that newcomers may misunderstand. All other records keep the sentence of the log. This module has no I/O.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -23,7 +21,7 @@ def sentence(record: Record) -> str:
     say = _SENTENCES.get(record["event"])
     try:
         return words.sentence(record) if say is None else say(record)
-    except (KeyError, TypeError, ValueError):  # the record is from another version, with other fields
+    except KeyError, TypeError, ValueError:  # the record is from another version, with other fields
         return words.sentence(record)
 
 

@@ -1,7 +1,5 @@
 """Find out who is behind a reverse proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address
 

@@ -4,8 +4,6 @@ Theory of operation. The change is undone on a copy of the CIB. It concerns the 
 although it stays down now, or if the agent would get other parameters or time limits. This module has no I/O.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from functools import cached_property
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Theory of operation. The console does not interpret access control lists. It run
 passes on questions, and only has the daemon check changes. The first acceptable change ends the trial.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

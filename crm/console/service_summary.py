@@ -5,8 +5,6 @@ states of the standbys and a rehearsal. An answer is good only if nothing speaks
 calls the service proven. This module has no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

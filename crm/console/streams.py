@@ -7,8 +7,6 @@ WebSocket, which does not count towards the six. If a proxy refuses that, the ta
 All messages have the format of server-sent events. Other clients can read them as an endless answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

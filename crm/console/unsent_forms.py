@@ -5,8 +5,6 @@ was replaced, the console keeps the draft in memory, and sends the browser to th
 the draft's plan. Nothing is committed on the way, even if the user had pressed Commit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import dataclass

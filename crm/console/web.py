@@ -6,8 +6,6 @@ forbids scripts, styles and frames from other sites. If the daemon refuses a req
 what to do.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac
@@ -172,7 +170,7 @@ def visitor_in(session: str) -> Visitor | None:
     """Return the user that a session names."""
     try:
         name = bytes.fromhex(session.split(".")[3].partition("-")[0]).decode()
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return None
     return Visitor(name, session)
 

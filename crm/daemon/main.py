@@ -5,8 +5,6 @@ and `scheduler.worker.SHARED`), and before the modules that only crm needs. Exit
 after an internal error, 78 (EX_CONFIG) when the configuration or a folder cannot be used.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import logging

@@ -24,8 +24,6 @@ current conditions: it is not restarted, and vigild ends with 78.
 end, and does not start the unit again (systemd.service(5), Restart=).
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import fcntl
@@ -319,7 +317,7 @@ def process_in(pid_file: str) -> int:
         with open(pid_file, encoding="ascii") as file:  # noqa: PTH123
             pid_text, started = file.read().split()
         pid = int(pid_text)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     return pid if pid > 1 and start_time(pid) == started else 0
 

@@ -5,8 +5,6 @@ has been back since (`fencing.history`). Only a success that is not outdated exp
 cluster counts the node as off. Any other claim could make a person confirm that a running node is off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 Programs and alarm rules match the codes, so a code keeps its name. docs/guide/troubleshooting.md explains them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from enum import StrEnum

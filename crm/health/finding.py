@@ -4,8 +4,6 @@ Theory of operation. Five fields make the identity of a finding, and its sentenc
 acceptances follow the identity. So two faults need different fields, and one fault keeps its fields while it lasts.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass, replace

@@ -11,8 +11,6 @@ proven if each way in which it serves clients was tried:
 A service without an address and a port has no clients to ask, so its monitors are enough. This module has no I/O.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Knows the protocols behind well-known ports, and how a check can ask each of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final

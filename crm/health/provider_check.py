@@ -3,8 +3,6 @@
 `agents.network.cloud.checks` has them. This module adds the cluster's answer to whether this node may repair one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any

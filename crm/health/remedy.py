@@ -7,8 +7,6 @@ an agent or of another member, whose commands are not known.
 Build a longer remedy with `Remedy(...)`. Formatting or joining one gives a plain `str`, which has lost its commands.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Self, SupportsIndex

@@ -1,7 +1,5 @@
 """The columns of the table of codes. Other code asks a row, and keeps no set of codes."""
 
-from __future__ import annotations
-
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum, Flag, StrEnum, auto
 from typing import Final

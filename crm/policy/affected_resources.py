@@ -8,8 +8,6 @@ Capacity, the balance of the nodes' load, and the resources behind remote nodes 
 `related` answers a similar question from the XML alone, without directions, tags and attributes.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace

@@ -7,8 +7,6 @@ the times at which a rule's result will change, and the problems of the input th
 Spec: Exactly one match; References by id-ref; Sets of name-value pairs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.cib.dates import parse_date

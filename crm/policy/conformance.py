@@ -1,7 +1,5 @@
 """Computes the graph, the scores and the simulation text of a CIB file, for comparison with recorded cases."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

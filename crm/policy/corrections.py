@@ -10,8 +10,6 @@ that proves to be needed is never left out again. Bans of clones only become mor
 Remote nodes are given up once.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, auto
 from typing import Final
 

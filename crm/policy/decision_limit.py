@@ -6,8 +6,6 @@ configurations never get there, such as colocations that form a circle. Each of 
 the rounds end as soon as a plan comes a second time, and at the latest after `MAX_ROUNDS` plans.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 

@@ -8,8 +8,6 @@ interval). So the first history entry that is compared decides which parameters 
 Spec: Changed definitions; Unfencing digests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Copies a part of a CIB, so that a question about some resources of a large cluster has a quick answer."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Container
 from copy import deepcopy

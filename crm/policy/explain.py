@@ -8,8 +8,6 @@ If a resource has no node, `conflict` finds a minimal set of constraints that ca
 the cluster for each constraint concerned, so it is done only when somebody asks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Tells the failed actions from the probes that only say where a resource cannot be running."""
 
-from __future__ import annotations
-
 from crm.policy.model import ClusterState, FailedOp
 
 

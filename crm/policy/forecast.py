@@ -5,8 +5,6 @@ Theory of operation. `rounds` is the only loop of this kind. Plans of commands, 
 (`crm.policy.agent_values`). `doubts.of` and `left_to_agents` name the values that are only assumed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice

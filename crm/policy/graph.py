@@ -6,8 +6,6 @@ transition has some seventy thousand synapses, nearly all of them alike. Text th
 its parameters, its meta-attributes) is produced once.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import lru_cache

@@ -6,8 +6,6 @@ not zero, it is a location score of the node for every top-level resource. A res
 (allow-unhealthy-nodes).
 """
 
-from __future__ import annotations
-
 from crm.policy.constraints.model import Location
 from crm.policy.model import Cause, ClusterState
 from crm.policy.options import health_colours

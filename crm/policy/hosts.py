@@ -5,8 +5,6 @@ so need its software. It leaves out bans that end by themselves or soon: those o
 health, and of rules about the time or about attributes that agents set.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterable
 from copy import deepcopy

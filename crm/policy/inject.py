@@ -4,8 +4,6 @@ Every function changes the given CIB in place, so callers pass a copy. It return
 raises `InjectionError` with a sentence for people.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ would break it. If a template and a tag have the same id, the template is used.
 Spec: Tags, templates and sets in constraints; Resources in constraints.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import Primitive, Resource

@@ -16,8 +16,6 @@ INFINITY] (`crm.policy.values`). A table maps nodes to scores. A node without an
 "spec" names a section of docs/internals/policy-engine/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum

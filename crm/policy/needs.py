@@ -7,8 +7,6 @@ needs need. Its own mirror is a part of it, and no need.
 `ordering.needs` orders starts and stops, and `history.excuses` judges the failures of a service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

@@ -7,8 +7,6 @@ configuration. `crm.policy.history.nodestate` reads the status section.
 Spec: Nodes.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The history does not record these numbers, so each decision counts the running i
 would take `db:0` in its first and its second transition for the same instance.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import count

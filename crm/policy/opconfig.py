@@ -11,8 +11,6 @@ for a resource.
 Spec: Configured on-fail; Operations.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.dates import interval_ms, parse_date, parse_interval_ms, timeout_ms

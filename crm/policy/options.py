@@ -7,8 +7,6 @@ is cleared if the option that it belongs to is off.
 Spec: Cluster options; Node health.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.cib.nvpairs import FIRST_OPTIONS, OPTIONS

@@ -9,8 +9,6 @@ its source, until a clean-up or the end of `failure-timeout`. A plan that stops 
 as it is. If its node shuts down, the service stops and starts elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from crm.policy.actions.model import Action

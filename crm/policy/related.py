@@ -1,7 +1,5 @@
 """Finds resources that can affect each other, because a structure, a constraint or a shared capacity connects them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from lxml import etree

@@ -13,8 +13,6 @@ would replace them. A stopped member of a cloned group waits, too, if a surplus 
 `clone-max`.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import replace

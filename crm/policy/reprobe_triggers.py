@@ -10,8 +10,6 @@ or which member was the DC when it began: the DC notes in each node's attribute 
 The executor applies the same rule to an agent that cannot see its service (`crm.core.executor.missing_agent`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -10,8 +10,6 @@ A look respects `resource-discovery`. It is left out where the graph has an ordi
 operation is under way, or where the node cannot be reached. The node's attribute `#unwatched` then keeps the resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final

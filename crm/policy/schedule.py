@@ -11,8 +11,6 @@ become relations, and their effects are propagated. If the finished plan shows a
 (`crm.policy.corrections`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

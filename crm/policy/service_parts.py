@@ -7,8 +7,6 @@ Their agents and colocations identify them, so users may rename them.
 A database may also have accessories: a meter of its delay, and an address for reading. It takes writes without them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 

@@ -7,8 +7,6 @@ meant to hold only sometimes, so its values neither override others nor count as
 Messages name no values, because a parameter can be a password.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator
 from enum import IntEnum

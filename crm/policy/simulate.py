@@ -7,8 +7,6 @@ a copy. An action in `failures` gets the result given there, and adds a fail cou
 priority below INFINITY are skipped.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field

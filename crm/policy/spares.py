@@ -9,8 +9,6 @@ One round takes `spare-check-interval`. In a large cluster it takes longer, so t
 for each resource in this time. Their cost is then a fixed small share of that of the monitors.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.cib.history import NOT_RUNNING

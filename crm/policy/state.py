@@ -7,8 +7,6 @@ input: what cannot be used is left out and reported in `ClusterState.problems`. 
 Spec: Order of work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ first of several equally capable nodes. That order depends only on the keys and 
 (spec: Iteration order of tables; Exactness).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 

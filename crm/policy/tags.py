@@ -3,8 +3,6 @@
 Spec: Tags, templates and sets in constraints.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -8,8 +8,6 @@ read and before anything is assigned.
 Spec: Tickets.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.constraints.sets import read_role, read_sets

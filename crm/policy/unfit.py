@@ -15,8 +15,6 @@ A node whose disk hangs, or that cannot start a process, cannot stop anything. I
 has lasted, the node is fenced at once, if one of them suffers and would run elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import product

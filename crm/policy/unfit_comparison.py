@@ -5,8 +5,6 @@ fault that two nodes have adds the same to both. A service leaves only for a sma
 send it back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import IntEnum
 

@@ -1,7 +1,5 @@
 """Reads the faults of the nodes (`crm.cib.records.node_faults`), and finds the services that they concern."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ All parsers are lenient, as specified (spec: Primitive values), because existing
 numbers at the beginning of a text, ignore case, and reduce values to the allowed range.
 """
 
-from __future__ import annotations
-
 import re
 
 from crm.cib.integers import parse_integer as parse_integer

@@ -8,8 +8,6 @@ The checks run agents and need asyncio. They are imported only where they are us
 quickly.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ Otherwise the CIB is read again, and the edits are applied to the new configurat
 the commit fails with ConflictError.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import TypeVar

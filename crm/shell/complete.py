@@ -5,8 +5,6 @@ The words are those after the command's name. The last is the one under the curs
 those of the interactive shell.
 """
 
-from __future__ import annotations
-
 import sys
 
 from prompt_toolkit.completion import CompleteEvent

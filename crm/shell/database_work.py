@@ -1,7 +1,5 @@
 """Plan `crm database copy`, `restore` and `restart`. The keepers and the cluster do the work on the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Explain why a command was refused, and suggest similar names."""
 
-from __future__ import annotations
-
 import difflib
 import sys
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Ask and print for `crm fencing setup`. `crm.workflows.fencing` decides."""
 
-from __future__ import annotations
-
 import getpass
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Provide the option `--json`. Standard output then has one JSON object, or nothing if the command is refused."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

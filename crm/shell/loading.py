@@ -1,7 +1,5 @@
 """Apply statements, texts and XML documents to the configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -8,8 +8,6 @@
 typer and the other commands of a level would take longer than everything else.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

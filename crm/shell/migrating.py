@@ -1,7 +1,5 @@
 """Follows the live migrations of a move, a ban or a standby, because the service stays behind if one fails."""
 
-from __future__ import annotations
-
 import math
 import sys
 import time

@@ -1,7 +1,5 @@
 """Print configurations, in colours on a terminal."""
 
-from __future__ import annotations
-
 import os
 import sys
 

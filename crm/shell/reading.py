@@ -1,7 +1,5 @@
 """Read and show the configuration. This needs neither the tree of commands nor the checks of a change."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

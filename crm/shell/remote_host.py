@@ -1,7 +1,5 @@
 """Implement `crm --host`: run the shell on a machine that is not a node of the cluster."""
 
-from __future__ import annotations
-
 import atexit
 import os
 from pathlib import Path

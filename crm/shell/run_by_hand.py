@@ -1,7 +1,5 @@
 """Run an agent on this node by hand, and describe the result."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from agents.types import ExecStatus, OcfCode, OperationResult

@@ -1,7 +1,5 @@
 """Run other commands of the same installation, with the words that their users would type."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ report.
 No node changes before the edit has passed the review and the daemon's check, and the user has agreed to all costs.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -5,8 +5,6 @@ on a file and needs no daemon. `CIB_file` names the file, as for Pacemaker's too
 cluster (fencing, waiting, messaging) raise an error in a file session.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Mapping

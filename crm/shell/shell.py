@@ -4,8 +4,6 @@ Every command gets the `Shell` of its run as the object of its context. A comman
 Errors are exceptions, which `main` or the interactive loop prints.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Edit objects as text, in the user's editor or with a program."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

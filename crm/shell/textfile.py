@@ -3,8 +3,6 @@
 A file that is no text, or too large for a configuration, is refused with the reason.
 """
 
-from __future__ import annotations
-
 import codecs
 import os
 import sys

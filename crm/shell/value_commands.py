@@ -1,7 +1,5 @@
 """Implement `set`, `show` and `delete` for values of resources and nodes, for `crm resource` and `crm node`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar

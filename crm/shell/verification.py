@@ -1,7 +1,5 @@
 """Print the problems of a configuration, and advice if it has no errors."""
 
-from __future__ import annotations
-
 from crm.admin.commands.costs import Problem
 from crm.admin.editing.configuration import Configuration
 from crm.cib.report import Severity

@@ -1,7 +1,5 @@
 """Run a wizard. Statements alone are an ordinary edit, also of a file. `crm.shell.run_workflow` does all else."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ one failed, 2 for a wrong command line. Under `--mutant` the run ends at the fir
 seeds in that many processes (0: one a core); what is printed is the same, in the order of the seeds.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

@@ -8,8 +8,6 @@ it wait.
 `crm.simulator.checkers` checks the result of the votes: no two quorate views without a common member.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -15,8 +15,6 @@
   order, and do not survive a separation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

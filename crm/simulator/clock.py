@@ -1,7 +1,5 @@
 """Virtual time: a queue of events, and the clocks of the nodes, which drift from it."""
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable

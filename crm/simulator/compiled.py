@@ -9,8 +9,6 @@ This is useful only for many seeds of the scope `membership`. The other scopes d
 world inherits from a compiled class. Mutants do not work either, because they replace functions at run time.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -3,8 +3,6 @@ the nodes must agree and deliver messages within a time limit (liveness). A long
 (`crm.simulator.watch`). Two nodes then try the rule for the last node (`crm.simulator.last_node`).
 """
 
-from __future__ import annotations
-
 import gc
 import random
 import traceback

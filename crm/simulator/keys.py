@@ -3,8 +3,6 @@
 The steps: add the new key, send with it, remove the old key.
 """
 
-from __future__ import annotations
-
 from messaging.config import MessagingConfig
 from messaging.wire import keyring
 from messaging.wire.frame import FrameCodec

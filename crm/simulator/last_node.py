@@ -9,8 +9,6 @@ and the node goes on. `Checkers.check_pair` then finds a node that counts the ot
 quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 

@@ -3,8 +3,6 @@
 The disk has real bytes: `messaging.daemon.persist` writes and reads files as on a real disk.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections import deque
@@ -101,7 +99,7 @@ class Disk:
         try:
             for path in COPIES:
                 json.loads(self._files[path])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return ""
         path = rng.choice(COPIES)
         data = self._files[path]

@@ -4,8 +4,6 @@ it.
 A mutant is a set of replaced functions. `installed` replaces them for the duration of a block.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -308,7 +306,7 @@ def _any_boot() -> tuple[Patch, ...]:
     def read(self: StateStore) -> dict[str, Any]:
         try:
             return {"seen_all": json.loads(self._machine.read(self._boot))["seen_all"]}
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return {}
 
     return ((StateStore, "_read_boot", read),)

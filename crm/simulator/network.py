@@ -11,8 +11,6 @@ With `wires` (a frame codec for each node), the links carry real frames. `tape` 
 recorded.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Callable, Mapping

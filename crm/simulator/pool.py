@@ -1,7 +1,5 @@
 """Runs seeds in several processes, and returns the results in the order of the seeds."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 from collections import deque

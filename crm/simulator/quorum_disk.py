@@ -7,8 +7,6 @@ is stopped, so is its disk thread. The result of a cycle waits while the daemon 
 This module checks that no two nodes have evidence at the same time.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

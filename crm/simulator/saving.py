@@ -4,8 +4,6 @@ A daemon waits for a write up to a limit. A write that takes longer goes on in t
 until it has ended. Further writes follow it in order.
 """
 
-from __future__ import annotations
-
 import random
 
 from crm.simulator.clock import Clock

@@ -4,8 +4,6 @@ This is swarm testing: each run gets a random *subset* of the kinds of fault, wi
 all the time, a run seldom reaches the states with the rare errors.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 from enum import StrEnum

@@ -7,8 +7,6 @@ follows from the timers, with quorum if the rules give it to them. When the caus
 together again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 

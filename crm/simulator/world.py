@@ -5,8 +5,6 @@ at a time, and effects are performed in their order. All effects after a write t
 during the write, they never happen.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -5,8 +5,6 @@ by the addresses of this machine, and switches nothing if none of those servers 
 was copied to other servers, as by a snapshot or a backup, cannot switch the original ones off.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

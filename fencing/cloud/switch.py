@@ -13,8 +13,6 @@ A claim is renewed before each order, and allows an order only for `ORDER_WITHIN
 is therefore at the own server: one that is being switched off gives no order.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable

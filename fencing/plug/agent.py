@@ -5,8 +5,6 @@ So `off` succeeds only if the plug reports "off" at each look during `power_wait
 DHCP. With `mac`, the agent refuses any other plug that answers there.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -4,8 +4,6 @@ The sources are the makers' manuals, tasmota.github.io/docs/Commands and shelly-
 from 1 here, as on the case. Shelly's protocols count from 0.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -220,7 +218,7 @@ def _at(value: Any, *path: str | int) -> Any:
     try:
         for step in path:
             value = value[step]
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return None
     return value
 

@@ -4,8 +4,6 @@ Shelly's firmware 2.0 keeps 32 nonces, and answers 429 for two seconds if none i
 of an action, and a busy plug is asked again.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import http.client
@@ -65,7 +63,7 @@ class Web:
             raise PlugError(WRONG_PASSWORD if self.password else "it needs a password")
         try:
             found = json.loads(body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return {}
         return found if status == HTTPStatus.OK and isinstance(found, dict) else {}
 
@@ -93,7 +91,7 @@ class Web:
                 connection.close()
         except OSError as error:
             raise NoAnswerError(f"it does not answer ({error.strerror or error})") from None
-        except (http.client.HTTPException, UnicodeError):
+        except http.client.HTTPException, UnicodeError:
             raise PlugError("there is no web server at this address") from None
 
     def _proof(self, challenge: str, address: str) -> str:

@@ -9,8 +9,6 @@ Options and output are those of the `sbd` command where both have them. `-d` is 
 SBD_DEVICE of /etc/default/sbd counts.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

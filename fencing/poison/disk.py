@@ -9,8 +9,6 @@ file works for nodes that share one machine, as in a lab.
 Every call may block for as long as the disk does. The classes here are not safe for threads.
 """
 
-from __future__ import annotations
-
 import array
 import errno
 import fcntl

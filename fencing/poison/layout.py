@@ -13,8 +13,6 @@ its own slot that it is alive, and the last number that it has read. So a test m
 senders write to mailboxes. If the receiver cleared the mailbox, it could delete a pill that arrives at that moment.
 """
 
-from __future__ import annotations
-
 import struct
 import uuid
 from dataclasses import dataclass, field

@@ -12,8 +12,6 @@ has ever signed a slot, its node has no watcher, or SBD's own daemon does the wo
 set `foreign`.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -5,8 +5,6 @@
 node's name is the one in its `vigil.toml`, or else the host's.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -44,7 +42,7 @@ def node_name(path: str = CONFIGURATION) -> str:
         document = tomllib.loads(Path(path).read_text(encoding="utf-8-sig"))
         own = document.get("node", {}).get("name")
         nodes = {str(node["name"]) for node in document["nodes"]}
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return short
     return str(own) if own else host if host in nodes else short
 

@@ -13,8 +13,6 @@ and must not be shorter. A node that reads the pill obeys within `loop`.
 The fencing time-out of the cluster must leave enough time for `msgwait` and for the disk itself: `needed_s`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -12,8 +12,6 @@ the kernel's sysrq, which needs no disk and no other process. A named pipe is th
 (`crm.shell.lab.watchdog`): the pill goes there, and the machine itself is not touched.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -8,8 +8,6 @@ disk of one, and to two of two or three. So both sets always have a disk in comm
 A pill on any disk is obeyed at once. After that, the watchdog is not fed any more, even if obeying fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ The file has the SHA-256 of each wheel that the self-contained packages take, fo
 script with the packages' version of Python, because that chooses among the lines of constraints.txt.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

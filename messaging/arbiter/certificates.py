@@ -9,8 +9,6 @@ Both ends show a certificate (TLS 1.3). The arbiter accepts only the certificate
 there, the arbiter refuses its cluster. Nodes accept every *arbiter* certificate of this authority, at any address.
 """
 
-from __future__ import annotations
-
 import contextlib
 import datetime
 import fcntl

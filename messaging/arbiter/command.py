@@ -6,8 +6,6 @@ vigil-arbiter run                     what the service manager starts
 vigil-arbiter status | list | remove CLUSTER
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import fcntl

@@ -25,8 +25,6 @@ chooses one of the parts that contend. A part contends if its connected nodes al
 vote. While connected nodes contradict each other, the arbiter waits for half of `stale_ms`. Then it decides anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 A node first sends one `Hello`, and then `Report`s. The arbiter answers each report with one `Verdict`, in order.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from dataclasses import asdict, dataclass, fields

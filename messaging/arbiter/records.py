@@ -1,7 +1,5 @@
 """Stores the arbiter's records: one small file per cluster, replaced as a whole and synced before any answer."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import asdict

@@ -6,8 +6,6 @@ in time, send invalid messages, or exceed their limits. If a record cannot be wr
 better than one that it could forget.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -108,7 +106,7 @@ class Server:
             self._writers[connection] = writer
             self._speaks_for[connection] = cluster
             await self._listen(connection, reader)
-        except (OSError, TimeoutError, ssl.SSLError):
+        except OSError, TimeoutError, ssl.SSLError:
             pass  # the connection ended, one way or the other
         except Malformed as error:
             log.warning("%s: %s: closed", self._speaks_for.get(connection), error)

@@ -15,8 +15,6 @@ A message of crm belongs to a view. If it arrives after this view, all members d
 view has quorum if the corosync of every member says so.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, replace
 from typing import Any

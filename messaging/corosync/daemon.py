@@ -8,8 +8,6 @@ Corosync manages keys, links, tie-breakers and the watchdog here (`corosync-cfgt
 Most queries about them get an error that names these commands.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -1,7 +1,5 @@
 """Events from corosync: the input of `messaging.corosync.core`, together with that from crm."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 

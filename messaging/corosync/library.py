@@ -4,8 +4,6 @@ The module has only what the daemon needs: one process group, messages in agreed
 libraries call Python functions inside `dispatch`. If such a function fails, `dispatch` raises its exception.
 """
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Callable
 from ctypes import CFUNCTYPE, POINTER, Structure, c_char, c_int, c_size_t, c_uint, c_uint32, c_uint64, c_void_p

@@ -1,7 +1,5 @@
 """Messages between our daemons in corosync's process group, and their encoding. The first byte is the kind."""
 
-from __future__ import annotations
-
 import json
 import struct
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ wrong when the clocks differ. Heartbeats are not affected, since they use a mono
 A message can be late on a busy machine. So a difference counts only if two consecutive messages of a node show it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from messaging.quorum.risk import Risk

@@ -3,8 +3,6 @@
 Each function returns the request as a `Wish`, on which the members then have to agree.
 """
 
-from __future__ import annotations
-
 from messaging.membership.node import Node
 from messaging.quorum import votes as quorum
 from messaging.quorum.votes import Electorate, Wish

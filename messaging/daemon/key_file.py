@@ -1,7 +1,5 @@
 """Manages the key file of a running node. It reads the file again after SIGHUP, and replaces it in a key rotation."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -9,8 +9,6 @@ messages.
 After SIGTERM the daemon says goodbye to the members and ends. After SIGHUP it reads the key file again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

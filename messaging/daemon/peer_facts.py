@@ -4,8 +4,6 @@ The greeting is the first message on each stream. It has the time in which the n
 fingerprints of its settings, and its last quorate view. Each daemon also sends its time of day at intervals.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Collection, Mapping

@@ -16,8 +16,6 @@ view.
 `Machine` is the interface to the machine. The simulator has its own, with power failures and damaged files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time
@@ -102,7 +100,7 @@ class LastQuorumFile:
     def read(self) -> Record | None:
         try:
             return read_record(json.loads(self._machine.read(self._path)))
-        except (OSError, ValueError, TypeError, KeyError):
+        except OSError, ValueError, TypeError, KeyError:
             return None
 
     def write(self, record: Record) -> None:
@@ -209,5 +207,5 @@ class StateStore:
         try:
             document = dict(json.loads(self._machine.read(self._boot)))
             return document if document.pop("boot_id") == self._machine.boot_id() else {}
-        except (OSError, ValueError, TypeError, KeyError):
+        except OSError, ValueError, TypeError, KeyError:
             return {}

@@ -1,7 +1,5 @@
 """Answers queries about the state of messaging, as documents for JSON."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from messaging.membership.node import Node

@@ -4,8 +4,6 @@ vigild writes the resolved files. `messaging.daemon.settings_change` decides wha
 ValueErrors whose text is meant for the operator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ This module decides which settings can change, and which ones a node uses during
 `crm.daemon.methods.timing` decides in which order the members take the steps.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields, replace
 
 from messaging.config import (

@@ -4,8 +4,6 @@ Each node sends the others a fingerprint of these sections of its vigil.toml. A 
 has its old file. It can join, but after the next fault it counts other votes or waits for other times than the rest.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Mapping

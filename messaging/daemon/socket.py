@@ -5,8 +5,6 @@ Only root and the daemon's own user can connect. If a crm does not read its even
 connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

@@ -1,7 +1,5 @@
 """Writes a running node's state to its disk, and lets the node continue if the disk is full, read-only or hangs."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ Every machine answers this question, even behind a firewall, because it could no
 `Asker` is a socket on one interface. `ask` sends the question, and `answers` yields the addresses that have answered.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

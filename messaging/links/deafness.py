@@ -11,8 +11,6 @@ After that time, the machines of the other members decide:
 - If none answers ARP, they are off or unplugged, and no node is better than this one. They are asked again later.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

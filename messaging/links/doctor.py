@@ -20,8 +20,6 @@ sockets pass the test's packets on (`heard`). For the other kinds, the test open
 `Findings` has no I/O. `Doctor` does it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno
@@ -376,7 +374,7 @@ class Doctor:
             self._findings.take(
                 data[LINK_AT] - FIRST_PROBE, packet.sender, self._me, document, doctor_sockets.dscp_of(beside)
             )
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return
 
     # --- TCP

@@ -5,8 +5,6 @@ The kinds of packets depend on the IP version of the link: IPv6 has no broadcast
 test uses one that no other program uses.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import socket

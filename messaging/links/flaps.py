@@ -5,8 +5,6 @@ sender is late, but skips no number. A busy receiver finds the heartbeats in its
 with other numbers, and its count begins again. A single lost heartbeat is normal, unless it happens often.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 INTERRUPTIONS = 3

@@ -14,8 +14,6 @@ The first question of a check is no broadcast. On a backup that still runs keepa
 hardware address would answer a broadcast, too. The switches would then send the master's traffic to the backup.
 """
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

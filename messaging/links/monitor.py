@@ -22,8 +22,6 @@ node. It then also gets unicast packets, while the packets to the group continue
 This module has no I/O and no clock. Times are microseconds of one monotonic clock.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

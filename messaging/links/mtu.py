@@ -8,8 +8,6 @@ the next round is smaller: such a path works. The peer's kernel answers, so its 
 `Verdict` has no I/O. `MtuProbe` does it, and never waits: it reads the replies of a round at a later call.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 from collections.abc import Mapping

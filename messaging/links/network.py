@@ -10,8 +10,6 @@ of a present node gets the same answer. A node that was installed again, after i
 learns the number above which its incarnations must begin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -13,8 +13,6 @@ If a device is missing or fails, `renew` opens it again. On a node that is not c
 does nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

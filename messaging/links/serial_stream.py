@@ -12,8 +12,6 @@ The line asks for pieces when it is free (`next_piece`), and so sets the speed. 
 of the other direction, or alone. This module has no I/O and no clock.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import deque
 

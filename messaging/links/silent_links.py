@@ -1,7 +1,5 @@
 """Finds the links that have failed, flap, or lose large packets, while the cluster still works."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -9,8 +9,6 @@ While the socket is full, messages wait as objects and not as bytes. So a messag
 memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import logging
@@ -316,7 +314,7 @@ class Streams:
                 try:
                     async with asyncio.timeout(attempt_s * (SERIAL_PATIENCE if link in self.lines else 1)):
                         await self._attempt(peer, link, endpoint)
-                except (OSError, TimeoutError, SetupError):  # unreachable, silent, or its name does not resolve now
+                except OSError, TimeoutError, SetupError:  # unreachable, silent, or its name does not resolve now
                     pass
                 if self._by_peer.get(peer) is not None:
                     return

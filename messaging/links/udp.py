@@ -14,8 +14,6 @@ path, two fragments are better than a packet that disappears without an error. O
 1280 bytes, which every path accepts (RFC 8200, section 5).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

@@ -17,8 +17,6 @@ because a cut cable may have removed the addresses and routes from which they we
 only its route has gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -12,8 +12,6 @@ A cluster with links on the loopback interface (a trial on one machine) has no w
 there.
 """
 
-from __future__ import annotations
-
 import heapq
 import sys
 from collections.abc import Collection, Mapping, Sequence

@@ -17,8 +17,6 @@ The worst case of the exact search is exponential. It needs dozens of missing co
 `MAX_STEPS` the search stops and uses the best set so far. It is deterministic, so all nodes still agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

@@ -8,8 +8,6 @@ A row that comes from its own node is valid while the failure detector hears tha
 on is valid for `RELAY_LIFETIME` deadtimes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from messaging.membership.connectivity import Vertex, part_of

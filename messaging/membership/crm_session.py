@@ -10,8 +10,6 @@ seen, and is refused if another view is installed now. A direct message from a n
 this node has that view. A direct message from before the sender or this node joined the group is dropped.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import replace
 

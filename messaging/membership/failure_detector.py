@@ -7,8 +7,6 @@ A node that was itself delayed has read nothing in that time, so the silence is 
 deadline far enough into the future for the peers' next heartbeats to arrive. Until then no peer is late, either.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

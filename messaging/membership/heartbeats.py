@@ -4,8 +4,6 @@ The node sends a heartbeat at each tick of `keepalive` (`agents.common.ticks`), 
 receives. It sends one earlier if there is news, or if another node asks for one.
 """
 
-from __future__ import annotations
-
 from agents.common.ticks import Ticks
 from messaging.config import Timers
 from messaging.effects import SendDatagram

@@ -4,8 +4,6 @@ The time doubles with each repetition, until the peer has been a member again. S
 for long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 MAX_PENALTY_MS = 60_000

@@ -22,8 +22,6 @@ The knowledge ends:
 It survives a restart of the daemon, but no boot (`Durable.other_off`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from messaging.config import MessagingConfig

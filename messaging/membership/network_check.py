@@ -6,8 +6,6 @@ in the heartbeats (`RowFlag.SEES`, `BLIND`, `CUT_OFF`). Before half of the clust
 checked its network since the split (`must_look`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from messaging.config import MessagingConfig

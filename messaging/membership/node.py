@@ -17,8 +17,6 @@ Before half of the cluster claims quorum, the agreement waits until this node ha
 (`messaging.quorum.network_state`). Usually it has done so already, when the peer was late.
 """
 
-from __future__ import annotations
-
 from agents.common.ticks import Ticks
 from messaging.config import MessagingConfig, TieBreakerType, Timers
 from messaging.effects import (

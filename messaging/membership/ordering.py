@@ -15,8 +15,6 @@ Messages are kept until every member has them (`stable`). Members learn this fro
 only have `WINDOW_BYTES` of messages that are not stable yet; beyond that, its crm has to wait.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 

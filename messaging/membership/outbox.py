@@ -4,8 +4,6 @@ Failure detection, membership and ordering handle the same event one after the o
 order of their decisions. Messages to members are stored as `ToMember` until `Node` puts them on channels.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from messaging.effects import Durable, Effect, Notify, Persist, Report

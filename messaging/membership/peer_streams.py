@@ -9,8 +9,6 @@ of the next one has opened. The channel to the newer incarnation is then set asi
 would number its messages from 1, and the peer would drop them as repetitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

@@ -7,8 +7,6 @@ A late peer is asked to send a heartbeat at once. So a false death needs the los
 and `deadtime`.
 """
 
-from __future__ import annotations
-
 from messaging.config import MessagingConfig
 from messaging.effects import CloseStream, DatagramReceived, Effect, Level
 from messaging.errors import Malformed

@@ -4,8 +4,6 @@ A node has evidence if its tie-breaker would let its half continue after a split
 valid only together with certain members. If a node may be lost, only a new answer of the tie-breaker counts (`ask`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from messaging.config import MessagingConfig, TieBreakerType

@@ -5,8 +5,6 @@ its disk before it uses them, and its next incarnation begins above that range. 
 written, the numbers come from the clock.
 """
 
-from __future__ import annotations
-
 from messaging.effects import Durable
 from messaging.types import MAX_NODE_ID, Member, ViewId
 

@@ -21,8 +21,6 @@ then ignore this node for a while. So everybody's matrix shows that it is not he
 The time doubles with each repetition, so a faulty node cannot delay the others for long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

@@ -4,8 +4,6 @@
 agreed last (`roll`), an operator's request to change it (`wish`), and the end of the window of `last_man_standing`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from messaging.config import MessagingConfig, electors

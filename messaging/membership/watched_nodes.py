@@ -4,8 +4,6 @@ Each node reports in its heartbeats whether it has a watchdog (`RowFlag.WATCHED`
 quorum. So it does not count for a node that could keep its quorum without this one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from messaging.membership.connectivity_matrix import Matrix

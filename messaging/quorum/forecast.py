@@ -10,8 +10,6 @@ its rule names the side. Ping targets, and a disk without `master_wins`, may be 
 `evidence` says which nodes see them. If this is unknown, the answer for a side that depends on it is None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any

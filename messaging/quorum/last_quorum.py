@@ -10,8 +10,6 @@ A record with additional members must be on disk before the view is used. Otherw
 claim the newest state for itself after a crash. Other records can wait, so that a failover does not wait for a disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

@@ -23,8 +23,6 @@ A half that has quorum keeps it, whatever happens to its network later, because 
 care of that.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 LOOK_PARTS = 8

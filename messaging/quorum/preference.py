@@ -8,8 +8,6 @@ The network arbiter and `crm cluster quorum what-if` use these rules. A quorum d
 master stays master. If there is none, the node with the lowest id among those that could win bids first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The value for a problem that would matter at the next fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Self
 

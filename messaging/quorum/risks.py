@@ -9,8 +9,6 @@ There are two kinds of problems:
 2. A node that is heard but has no connection for messages: it counts as expected and cannot become a member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from itertools import combinations, islice
 

@@ -33,8 +33,6 @@ two simultaneous quorate views always have a member in common. `Roll.since`, the
 electorate is newer. Nodes that meet continue with the newest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple

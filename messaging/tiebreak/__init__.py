@@ -8,8 +8,6 @@ decides from it whether the half has quorum.
 `Evidence` is the part without I/O: it gets the result of each round, and returns whether there is evidence.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Protocol
 

@@ -4,8 +4,6 @@ The rules are in `arbiter_core`, and those of the arbiter in `messaging.arbiter.
 there are no new votes, and the present one ends in time. A majority continues without it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -9,8 +9,6 @@ If no answer comes for as long as a grant would be valid, the connection is repl
 returns after it was killed, reports this and waits until the others have the vote that they will need without it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from messaging.arbiter.protocol import VERSION, Hello, Report, Verdict

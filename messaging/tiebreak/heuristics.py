@@ -5,8 +5,6 @@ disk. Exit code 0 means success. After `tko` failures in a row a program loses i
 Before its first result it has none. A node is not fit if the sum of its scores is below `min_score`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

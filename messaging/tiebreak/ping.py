@@ -13,8 +13,6 @@ repeats the requests within its time, so that a single lost packet does not chan
 answer, the rounds begin at ticks (`agents.common.ticks`). They run on plain timers, which cost less than a task.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -12,8 +12,6 @@ Reads must come from the disk and not from this machine's memory, so they use O_
 device that does not support this is refused. A file may be without it, for nodes on one machine (a lab).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno
@@ -365,7 +363,7 @@ class QuorumDisk:
             try:
                 label = read_label(disk, config.cluster, self._rules.label)
                 return disk, label, disk.read(state_block(self._me.node_id), 1)[0]
-            except (OSError, SetupError):
+            except OSError, SetupError:
                 disk.close()
                 raise
 

@@ -9,8 +9,6 @@ the CRC-32 of its text. The text is JSON, so that `strings` can show it. It fits
 unit that disks write at once. If a block is only partly written nevertheless, its checksum is wrong.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 import zlib
@@ -120,7 +118,7 @@ def unpack_label(block: bytes) -> Label | None:
     try:
         document = _unpack(block)
         return Label(**document) if document else None
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 
@@ -133,7 +131,7 @@ def unpack_state(block: bytes, uuid: str, node_id: int) -> State | None:
             return None
         members = tuple(document.pop("members"))
         return State(**{**document, "claim": Claim(document["claim"])}, members=members)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
 
 
@@ -145,5 +143,5 @@ def unpack_mark(block: bytes, uuid: str, node_id: int) -> Mark | None:
         if not document or document.get("uuid") != uuid or document.get("node_id") != node_id:
             return None
         return Mark(**document)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None

@@ -44,8 +44,6 @@ The master writes a mark against each node that its view lost without a goodbye.
 present incarnation, it continues alone, without quorum. A mark counts only while its writer is master.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

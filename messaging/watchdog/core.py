@@ -29,8 +29,6 @@ arbiter; not `two_node` or ping). The loss of quorum and of the crm reset the no
 that its watchdog is active.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

@@ -16,8 +16,6 @@ A driver may use a shorter time than requested. It may also act some time before
 panic) and not allow to disable this. Then the node is checked and fed more often.
 """
 
-from __future__ import annotations
-
 import array
 import contextlib
 import errno

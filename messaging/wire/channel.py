@@ -9,8 +9,6 @@ The channel lasts as long as both incarnations. `forget` drops everything that i
 left the view, no old message may reach it when it returns.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from messaging.errors import Malformed

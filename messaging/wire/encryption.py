@@ -15,8 +15,6 @@ Do not revert a *running* cluster node to a snapshot. It would use nonces a seco
 members refuse its packets until its numbers are higher than those that they have seen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 TAG_BYTES = 16
@@ -62,5 +60,5 @@ class Sealer:
 
         try:
             return self._open(number.to_bytes(NONCE_BYTES, "big"), sealed, beside)
-        except (InvalidTag, ValueError):  # ValueError: shorter than a tag
+        except InvalidTag, ValueError:  # ValueError: shorter than a tag
             return None

@@ -19,8 +19,6 @@ fresh packet arrives. This does no harm: a node counts as heard only when a stre
 the stream must answer a fresh random number.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections import Counter

@@ -5,8 +5,6 @@ so that large ones cost nothing extra (very large ones travel in fragments, see 
 and run on one machine. An invalid frame raises `Malformed` and ends the connection.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from dataclasses import dataclass
@@ -165,7 +163,7 @@ def read_event(kind: Kind, body: bytes) -> MessagingEvent:
                 return _read_view(read_json(body))
             case _:
                 raise Malformed(f"{kind.name} is not an event")
-    except (struct.error, IndexError, KeyError, TypeError):
+    except struct.error, IndexError, KeyError, TypeError:
         raise Malformed(f"{kind.name} does not decode") from None
 
 

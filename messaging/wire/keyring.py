@@ -9,8 +9,6 @@ top on all nodes. Finally, remove the old one.
 A program that can read the file can send as any node. So the file must have mode 0600 (or stricter).
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import stat

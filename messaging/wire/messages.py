@@ -5,8 +5,6 @@ kind; numbers are big-endian. `encode` and `decode` are each other's inverse; `d
 else, and never reads beyond the payload or allocates more than the payload's own size.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -25,8 +25,6 @@ network cannot read the new one. This would only be possible from the middle of 
 `otherwise` if it cannot be written) and `Tell`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

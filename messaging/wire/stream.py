@@ -21,8 +21,6 @@ the HMAC (`messaging.wire.encryption`).
 the reason to count. The caller must then close the connection.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 

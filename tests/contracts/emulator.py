@@ -4,8 +4,6 @@ A container has no watchdog and often no IPVS. The emulator has both. It has no 
 machine's root, read-only. `.ci/emulator-kernel` fetches the kernel; VIGIL_EMULATOR_KERNEL names another folder.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

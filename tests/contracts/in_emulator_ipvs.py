@@ -4,8 +4,6 @@ The emulator is the director. A client and two real servers are network namespac
 has an address in another network, so that the answers return through the director.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import socket

@@ -3,8 +3,6 @@
 Never run this outside an emulator: it lets the watchdog reset the machine.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """A separate network for contracts with the kernel: two interfaces, d0 and d1, at the ends of one cable."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,6 @@ It prints each result. The agents are those of FOLDER, those of this machine and
 machine's namespaces.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

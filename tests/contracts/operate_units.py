@@ -1,7 +1,5 @@
 """Runs operations of units with one runner, as a daemon does. It answers each line `ACTION UNIT` in JSON."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """The daemon repeats the answers of the agents for addresses only while the real kernel shows the same."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Each agent gets programs that only record what it asks `attrd_updater`, `crm_attribute` and `crm_master` to do.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

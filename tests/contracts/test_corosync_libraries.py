@@ -3,8 +3,6 @@
 Sources: cpg_overview(3), cpg_mcast_joined(3), quorum_overview(3), votequorum(5).
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -4,8 +4,6 @@ agents use (Debian's fence-agents-common).
 Source: FenceAgentAPI.md of ClusterLabs/fence-agents. The device is a file; everything else is the library's.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Source: ipvsadm(8), Documentation/networking/ipvs-sysctl.rst. Server r1 has weight 1, and r2 has weight 3.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -3,8 +3,6 @@
 Sources: Documentation/networking/ip-sysctl.rst, ipv6(7), rtnetlink(7), RFC 4007 (scopes), RFC 4861 7.2.5 (router flag).
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

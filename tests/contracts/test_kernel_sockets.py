@@ -3,8 +3,6 @@
 Sources: socket(7), Documentation/networking/ip-sysctl.rst (`unres_qlen_bytes`).
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """ocf:vigil:Addresses and ocf:vigil:VirtualMAC with the real kernel and iproute2."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Vigil's assumptions about locked memory. Source: mlockall(2)."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -4,8 +4,6 @@ Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/integra
 connections through whole tables.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The probes of a member follow the kernel's present mounts and routes (mount(8), ip-route(8), packet(7))."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

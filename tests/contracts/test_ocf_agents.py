@@ -3,8 +3,6 @@
 Sources: the OCF resource agent API 1.1, and the agents' own meta-data. If one of these agents fails, our rule is wrong.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

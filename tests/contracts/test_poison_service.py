@@ -5,8 +5,6 @@ Sources: systemd.unit(5), `Requires=` and `Wants=`; systemd.service(5), `ExecSta
 watcher is the real one, on a disk that is a file and an emulated watchdog; vigild is a program that only sleeps.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -3,8 +3,6 @@
 Sources: sbd(8); /lib/systemd/system/sbd.service. `fencing.sbd` draws the conclusions.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 Sources: systemd.unit(5), systemd.service(5), systemd.resource-control(5), systemd.special(7).
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

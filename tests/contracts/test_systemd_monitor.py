@@ -1,7 +1,5 @@
 """The monitor follows the unit's type, under a real systemd. Sources: systemd.unit(5), systemd.service(5)."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

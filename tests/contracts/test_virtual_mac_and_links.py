@@ -1,7 +1,5 @@
 """The kernel's part in `vmac` of ocf:vigil:IPaddr, and in the watching of links (ip-sysctl.rst, rtnetlink(7))."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 Source: linux/watchdog.h, Documentation/watchdog/watchdog-api.rst. No device of this machine is opened.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 The packages are built inside the machine, which has no compiler.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Each lab is always taken down. A failed test shows its logs (evidence.py).
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Builds the packages once for `make test-dist`. VIGIL_TEST_DIST names a folder with finished ones instead."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

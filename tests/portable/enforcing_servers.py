@@ -1,7 +1,5 @@
 """The tutorial's two servers with kernels of their own, on which SELinux is enforcing."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

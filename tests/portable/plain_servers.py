@@ -1,7 +1,5 @@
 """Servers with a small Debian that has no Python (.ci/debian-root), and what the tests of the packages do with them."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

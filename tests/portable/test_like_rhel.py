@@ -1,7 +1,5 @@
 """The tutorial and `crm protect --data` on servers like RHEL's: SELinux is enforcing, and firewalld runs."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

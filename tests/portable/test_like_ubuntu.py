@@ -1,7 +1,5 @@
 """The tutorial and the wizards of the databases on servers like a current Ubuntu's."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`sudo make install` in a fresh clone of HEAD, on servers that have no compiler and no Python."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

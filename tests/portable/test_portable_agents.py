@@ -1,7 +1,5 @@
 """A Python agent uses the distribution's libraries beside the self-contained package, as the manual describes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

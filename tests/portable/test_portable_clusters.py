@@ -1,7 +1,5 @@
 """Clusters from the self-contained .deb: on three releases of Debian, through upgrades, and on two processors."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The tarball, pipx and the RPM give a machine what the .deb gives it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

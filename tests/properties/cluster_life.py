@@ -1,7 +1,5 @@
 """A simple model that checks the policy engine. It follows the executed actions, and checks the safety rules."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from lxml.etree import _Element

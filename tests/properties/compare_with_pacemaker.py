@@ -18,8 +18,6 @@ Actions of Pacemaker that would wait forever are left out, too. `--inputs` also 
 except among instances of one clone, whose order differs between the versions.
 """
 
-from __future__ import annotations
-
 import argparse
 import copy
 import multiprocessing

@@ -3,8 +3,6 @@
 `cluster_life` follows one order only. It cannot see that an action does not wait for another one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from crm.policy.actions.model import PSEUDO, Action

@@ -4,8 +4,6 @@ Single members are unmanaged, disabled or stopped by hand, starts and stops fail
 resources are renamed or deleted. Most resources need the ticket `site`, which is granted.
 """
 
-from __future__ import annotations
-
 import random
 
 from lxml import etree

@@ -5,8 +5,6 @@ meaningless values. Ids are duplicated, and references point at themselves or at
 repeated or misplaced. The result is still XML, but hardly ever a valid CIB.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 

@@ -4,8 +4,6 @@
 an empty history. `perturb` applies a random event (`random_events`). The CIB is an lxml tree, changed in place.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 

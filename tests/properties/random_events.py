@@ -5,8 +5,6 @@ back, go into standby or maintenance; operations fail or are under way; attribut
 an administrator edits the configuration.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ resources. Roles, tickets, dates, node attributes and sets of sets come more oft
 histories are emptied, so that everything starts anew.
 """
 
-from __future__ import annotations
-
 import random
 
 from lxml import etree

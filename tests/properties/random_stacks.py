@@ -3,8 +3,6 @@
 The service is colocated with the storage and ordered after it. So each primitive needs those below it on its node.
 """
 
-from __future__ import annotations
-
 import random
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """An unchanged definition never restarts a service, whatever its characters and whoever has recorded its digest."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -3,8 +3,6 @@
 To run more seeds: `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_graph_rules.py`.
 """
 
-from __future__ import annotations
-
 import random
 
 import graph_rules

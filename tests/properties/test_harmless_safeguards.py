@@ -3,8 +3,6 @@
 To run more seeds than the built-in ones, set `VIGIL_POLICY_SEEDS=1000-2000`.
 """
 
-from __future__ import annotations
-
 import copy
 import os
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ histories, and for recorded situations if they lie beside the checkout.
 `VIGIL_POLICY_SEEDS=0-2000 pytest tests/properties/test_partial_decisions.py` tries more.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections import Counter

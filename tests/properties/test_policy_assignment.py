@@ -1,7 +1,5 @@
 """Assignment on small random clusters, checked against a slow literal version of gathering and against invariants."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 from hypothesis import HealthCheck, event, given, settings

@@ -3,8 +3,6 @@
 `VIGIL_POLICY_DAMAGE=0-20000` runs other seeds than the built-in ones.
 """
 
-from __future__ import annotations
-
 import os
 import random
 

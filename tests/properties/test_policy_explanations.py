@@ -4,8 +4,6 @@ The test uses random clusters and events (`random_clusters`). It compares the ex
 transition.
 """
 
-from __future__ import annotations
-
 import random
 import re
 

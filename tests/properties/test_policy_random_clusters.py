@@ -4,8 +4,6 @@ Every history follows from its seed, which is part of the test's name and of eve
 built-in ones: `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_policy_random_clusters.py`.
 """
 
-from __future__ import annotations
-
 import copy
 import os
 import subprocess

@@ -5,8 +5,6 @@ Each proposed command is typed into the shell on a copy of the CIB, and the prot
 of a proposal, the policy engine must run the resource.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import shlex

@@ -4,8 +4,6 @@ Random clusters go through random events. Each transition is interrupted at some
 `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_unfinished_operations.py`.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Iterator

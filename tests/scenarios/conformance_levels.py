@@ -5,8 +5,6 @@
 A situation is NAME.xml, with Pacemaker's graph in NAME.exp, its scores in NAME.scores and its text in NAME.summary.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections import Counter

@@ -4,8 +4,6 @@
 Only the set `recorded` is part of the repository.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

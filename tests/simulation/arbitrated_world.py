@@ -1,7 +1,5 @@
 """The world of `messaging_world` with a network arbiter that all nodes reach. It runs the real cores of both sides."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from messaging_world import Machine, World

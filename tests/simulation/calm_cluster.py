@@ -3,8 +3,6 @@
 All checkers are active. After the story everything is repaired, and the cluster has to settle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ The nodes, network, disks and checkers are those of `crm.simulator`; nothing hap
 for. The arithmetic of quorum is checked by the simulator only where the votes are simply one each.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

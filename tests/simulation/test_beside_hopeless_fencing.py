@@ -1,7 +1,5 @@
 """No device can fence a lost node. Work that does not need the fencing is not slowed down by the failing attempts."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for, set_role
 

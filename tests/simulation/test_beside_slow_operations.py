@@ -1,7 +1,5 @@
 """The machine p0 boots or migrates for a long time. That delays only what depends on it."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import primitive, set_meta, set_role
 from test_changed_by_hand import passes

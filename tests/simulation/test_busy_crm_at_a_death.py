@@ -1,7 +1,5 @@
 """A crm that reads its events late still knows that a node has died, and does not wait for its restart."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 

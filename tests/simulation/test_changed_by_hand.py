@@ -1,7 +1,5 @@
 """A person moves or starts a service behind the cluster's back. The cluster looks before it acts."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

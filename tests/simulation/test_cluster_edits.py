@@ -1,7 +1,5 @@
 """The edits of the simulated administrator are valid. The cluster would refuse others, and they would test nothing."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

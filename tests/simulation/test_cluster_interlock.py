@@ -2,8 +2,6 @@
 resources at random.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from crm.core.interlock.table import Interlock

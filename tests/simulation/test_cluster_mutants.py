@@ -1,7 +1,5 @@
 """The mutation check for whole clusters: each rule of the cluster core, broken on purpose, is noticed by a checker."""
 
-from __future__ import annotations
-
 import itertools
 import warnings
 

@@ -3,8 +3,6 @@
 The rules behind them have tests of their own in tests/unit/crm/core/controller.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from crm.simulator.cluster import editing, rare_options

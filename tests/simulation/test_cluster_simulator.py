@@ -1,7 +1,5 @@
 """Whole clusters in the simulator: sixty seeds pass, runs are repeatable, and the command reports failures."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The simulated DC takes the shortcut for small changes, and the simulator notices when that changes a decision."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import play, primitive
 

@@ -1,7 +1,5 @@
 """Something happens between the two halves of the move of a connection. The remote node is healthy."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A DC is cut off and has not noticed yet. It must not use a remote node that the others take for off."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 from test_remote_reconnects import CONNECTION

@@ -1,7 +1,5 @@
 """A node whose crm joins and crashes again and again is fenced, so that its services are watched again."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive
 

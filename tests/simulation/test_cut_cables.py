@@ -2,8 +2,6 @@
 fences its peer.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """A server dies of a hardware fault. Its fence device reports "off", and cannot switch it on again."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import play, primitive
 

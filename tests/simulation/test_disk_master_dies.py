@@ -2,8 +2,6 @@
 after the master's half has noticed its loss of quorum.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """DLM has lost a node, and asks whether it is fenced. It gives away the locks of that node when it gets the answer."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import Story, fence_device, play, primitive
 

@@ -1,7 +1,5 @@
 """A reboot has switched a node off, and its `on` fails or hangs. Meanwhile members die, and people act."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any

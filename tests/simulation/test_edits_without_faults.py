@@ -1,7 +1,5 @@
 """The scope `edits`: without any fault, no edit gets a node fenced, fails an operation, or breaks an order."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The executor forgets a failure when it expires. That must also hold on the DC, which deletes the failure itself."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 from test_guest_in_maintenance import MONITOR

@@ -1,7 +1,5 @@
 """A node whose disk refuses writes or hangs stays a member, and no electorate comes into force that it could forget."""
 
-from __future__ import annotations
-
 import pytest
 from messaging_world import TIMERS, World, make_config
 

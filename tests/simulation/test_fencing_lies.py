@@ -4,8 +4,6 @@ The devices ignore the order to switch off, but report the true state of a plug.
 really runs.
 """
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

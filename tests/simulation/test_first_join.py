@@ -1,7 +1,5 @@
 """A node that is lost during its very first join is fenced, although this side of a split has no `<node>` for it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Stories in which a plan, or the policy engine, once did not foresee what really happens."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Without fencing, recovery waits for a lost node only if its policy makes it stop something."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import play, primitive
 

@@ -1,7 +1,5 @@
 """The daemons of a member restart during maintenance, as in an upgrade. Its guests and remote nodes run on."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
 

@@ -1,7 +1,5 @@
 """A member that has the key and sends nonsense cannot make another node crash or loop."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

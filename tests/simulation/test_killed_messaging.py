@@ -2,8 +2,6 @@
 quorum.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Simulated clusters that treat every change, history and CIB like a large one."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """One of two nodes is known to be off. The other needs no tie-breaker, and the first cannot take over after a boot."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 

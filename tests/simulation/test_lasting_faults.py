@@ -1,7 +1,5 @@
 """One machine stays broken. The services of the others neither wait for it nor are interrupted by it."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

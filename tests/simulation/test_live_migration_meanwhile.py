@@ -1,7 +1,5 @@
 """The DC decides again while a live migration is under way. The resource stays on one machine, and is managed."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Plans and rehearsals agree with simulated agents that set an attribute, and with the loss of the ping tie-breaker."""
 
-from __future__ import annotations
-
 import random
 
 import calm_cluster

@@ -1,7 +1,5 @@
 """The scope `meddling`: a person works behind the back of random clusters. Each check finds a broken rule."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.simulator.cluster import mutants

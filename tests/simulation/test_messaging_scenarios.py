@@ -1,7 +1,5 @@
 """Scenarios for a cluster of messaging nodes, with their time limits."""
 
-from __future__ import annotations
-
 import pytest
 from messaging_world import TIMERS, World
 

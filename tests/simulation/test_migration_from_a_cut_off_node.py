@@ -3,8 +3,6 @@
 Live migrations often use a network of their own, so they can succeed although the heartbeats do not arrive.
 """
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 from test_live_migration_meanwhile import prefer

@@ -1,7 +1,5 @@
 """Each phase of a live migration from n2 to n3 meets each event. The machine never runs twice."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

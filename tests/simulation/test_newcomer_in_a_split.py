@@ -1,7 +1,5 @@
 """A service does not move to a node that the part with quorum takes for off. That part would start it a second time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

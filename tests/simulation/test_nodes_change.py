@@ -2,8 +2,6 @@
 All members continue, the votes follow, and every moment is safe.
 """
 
-from __future__ import annotations
-
 import pytest
 from messaging_world import TIMERS, World, make_config
 

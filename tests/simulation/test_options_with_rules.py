@@ -1,7 +1,5 @@
 """A rule switches fencing off for a period. Engine, controller and interlock follow it, whichever node dies."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 

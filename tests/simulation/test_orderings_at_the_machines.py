@@ -4,8 +4,6 @@ All agents are slow and succeed. While one runs, an administrator takes a comman
 restarts, which changes the view.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

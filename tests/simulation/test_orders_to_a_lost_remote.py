@@ -1,7 +1,5 @@
 """A remote node is lost during an operation. The same operation must run normally after the node has returned."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import play, seed_for, set_role
 from test_guest_in_maintenance import cluster_with

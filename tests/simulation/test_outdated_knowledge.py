@@ -1,7 +1,5 @@
 """The DC acts on knowledge that is no longer true. Each story needs one safeguard to keep its service single."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

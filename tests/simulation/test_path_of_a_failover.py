@@ -1,7 +1,5 @@
 """The functions of docs/internals/path-of-a-failover.md exist, and a simulated power cut calls them in that order."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import re

@@ -2,8 +2,6 @@
 change is safe.
 """
 
-from __future__ import annotations
-
 import pytest
 from messaging_world import TIMERS, World
 

@@ -5,8 +5,6 @@ The test asks a node of the whole cluster for the forecast, as the command does.
 and compares the view of each side. Afterwards all nodes must rejoin with their votes.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Callable, Iterator

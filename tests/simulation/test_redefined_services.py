@@ -1,7 +1,5 @@
 """An edit hides a running service from the cluster. Either the cluster waits, or the review of the edit objects."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """A blocked service delays a shutdown. An operator ends the service by hand, and refreshes it."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_meta
 

@@ -1,7 +1,5 @@
 """A live migration fails, and leaves its machine healthy on the source. The cluster does not reboot it."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import primitive, set_role
 from test_changed_by_hand import MONITOR, cluster, passes, places

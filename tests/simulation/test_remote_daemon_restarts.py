@@ -1,7 +1,5 @@
 """vigil-remote restarts during an operation. The cluster decides again from the probe, as after a restart of a crm."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for, set_role
 from test_guest_in_maintenance import CARRIERS

@@ -1,7 +1,5 @@
 """A connection to a remote node can restart while services run there. The node then does not count as gone."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 

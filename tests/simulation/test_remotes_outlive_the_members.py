@@ -1,7 +1,5 @@
 """A remote machine runs on while all members restart. Its service must not start a second time."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, set_meta, set_role
 

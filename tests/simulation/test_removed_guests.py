@@ -1,7 +1,5 @@
 """A guest or a container that leaves the configuration ends in order: its services stop first, and nobody is fenced."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

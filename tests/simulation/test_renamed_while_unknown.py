@@ -1,7 +1,5 @@
 """A running resource gets another name while the cluster has no result of it. It stops before the new name starts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Two nodes have a quorum disk or an arbiter. One stops just after the other has started. That one keeps its quorum."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -3,8 +3,6 @@
 Agents are slow. During `wait`, a client keeps changing the configuration, so that the DC replaces its plans.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 

@@ -1,7 +1,5 @@
 """The settings of messaging that can change while it runs, and the refusal of the others."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

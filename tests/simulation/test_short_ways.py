@@ -1,7 +1,5 @@
 """The fast path of an idle node has the same effects as the slow path. Both run side by side through many faults."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that leaves after `shutdown-escalation` is fenced, and its services are recovered without an operator."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 

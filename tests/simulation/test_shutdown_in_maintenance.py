@@ -1,7 +1,5 @@
 """A node shuts down and leaves its services running. Its watchdog may stop only if nobody will rely on it."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import Story, play, primitive, seed_for
 

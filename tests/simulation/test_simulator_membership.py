@@ -1,7 +1,5 @@
 """The membership cores in the simulator: sixty seeds and the regression seeds pass, and runs are repeatable."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

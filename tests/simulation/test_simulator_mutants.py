@@ -1,7 +1,5 @@
 """The mutation check: each safety rule, broken on purpose, is noticed by the checker that guards it."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.simulator import mutants

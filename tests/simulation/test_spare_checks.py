@@ -1,7 +1,5 @@
 """The cluster keeps looking at the nodes on which a resource does not run."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import primitive, set_role
 from test_changed_by_hand import SCOPES, change, cluster, move, passes, places

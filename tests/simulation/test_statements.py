@@ -1,7 +1,5 @@
 """Plans, rehearsals and verdicts agree with what the simulated machines do. Each check catches its mutant."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A resource with `multiple-active=stop_only` stays stopped after a double start, until somebody starts it."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 

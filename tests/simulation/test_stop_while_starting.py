@@ -1,7 +1,5 @@
 """A crm that gets SIGTERM before it has read the state of its predecessor still has its services moved away."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

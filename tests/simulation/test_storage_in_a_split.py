@@ -1,7 +1,5 @@
 """A node was cut off from its storage in a split. It must not take the storage back while the other side uses it."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import play, primitive, seed_for
 

@@ -1,7 +1,5 @@
 """The input of a decision has only those additional attributes that the DC gives it for this decision."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 

@@ -1,7 +1,5 @@
 """Timers change node by node while the cluster runs. No node is declared dead, whatever the order."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

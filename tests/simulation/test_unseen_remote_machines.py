@@ -1,7 +1,5 @@
 """All members restart while a remote machine sends a service, or runs one that another connection needs."""
 
-from __future__ import annotations
-
 import pytest
 from calm_cluster import fence_device, play, primitive
 from test_live_migration_meanwhile import prefer

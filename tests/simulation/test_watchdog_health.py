@@ -2,8 +2,6 @@
 crm.
 """
 
-from __future__ import annotations
-
 from messaging_world import TIMERS, World
 
 from messaging.config import QuorumConfig

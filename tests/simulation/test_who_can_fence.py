@@ -1,7 +1,5 @@
 """The check, the rehearsal and the real fencer agree on who can fence a node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A fence device begins to control another machine, which is off. It confirms every order at once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Gives the driver of `tests/integration/support/applications` two machines with their own kernels, for `--data`."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import sys

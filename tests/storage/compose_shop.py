@@ -1,7 +1,5 @@
 """A project of Compose on two machines with Debian 14's Docker: a web application, PostgreSQL and a worker."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """DRBD in the emulated machines, as docs/recipes/drbd.md sets it up. All answers here come from DRBD and the CIB."""
 
-from __future__ import annotations
-
 from rig import NODES, Rig, until
 from rig_recipes import NAMES, commands
 

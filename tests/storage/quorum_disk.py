@@ -1,7 +1,5 @@
 """A cluster with a quorum disk on a shared block device of the emulated machines."""
 
-from __future__ import annotations
-
 from rig import Rig, until
 from rig_stages import start_vigil
 

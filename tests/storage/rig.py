@@ -11,8 +11,6 @@ All state is in one folder, so other processes can work the same rig: the power 
     VIGIL_RIG_HOME=/tmp/rig python tests/storage/rig.py METHOD [ARGUMENT...]
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

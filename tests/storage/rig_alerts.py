@@ -1,7 +1,5 @@
 """A webhook outside the machines, which records the cluster's messages about its health."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

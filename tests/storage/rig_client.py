@@ -1,7 +1,5 @@
 """A client outside the machines, which records each write that the service `rows` has acknowledged."""
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """A browser that is logged in at the console of n1."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterator

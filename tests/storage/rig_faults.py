@@ -1,7 +1,5 @@
 """The faults that each recipe with one active node has to survive, and the judges of its data."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import recording

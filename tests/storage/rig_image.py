@@ -1,7 +1,5 @@
 """Builds the image of the emulated machines: Debian, which is cached, and the package of this checkout."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Types the commands of docs/recipes/ into the emulated machines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -7,8 +7,6 @@ A test that needs only DRBD asks for User-mode Linux, where the stages run each 
 kernel cannot be had or does not boot on this host, or if VIGIL_RIG_EMULATED is set.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import os

@@ -3,8 +3,6 @@
 Nodes share no file: on GFS2, two that append at the same moment can overwrite each other, without any fault.
 """
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """MariaDB under the enforced AppArmor profile of Debian 14's package. PostgreSQL's and Redis's packages have none."""
 
-from __future__ import annotations
-
 import pytest
 import rig_image
 from application_machines import unpack

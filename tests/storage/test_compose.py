@@ -1,7 +1,5 @@
 """`crm protect --compose` with Debian 14's Docker and the real DRBD, under a client that writes all the time."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """`crm protect --compose` with the real Docker, on nodes without DRBD."""
 
-from __future__ import annotations
-
 import pytest
 from compose_shop import ADDRESS, list_running, with_docker, with_newer_docker
 from rig import Rig, until

@@ -1,7 +1,5 @@
 """The preview of `crm protect --compose` for the shapes of published projects, which run with stand-in images."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

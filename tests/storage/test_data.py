@@ -1,7 +1,5 @@
 """`crm protect --data` and `crm unprotect` with the real DRBD. A client outside records every write."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 

@@ -1,7 +1,5 @@
 """Types the commands with `--data` of docs/recipes/applications.md. No acknowledged write may be lost."""
 
-from __future__ import annotations
-
 import os
 
 import application_machines

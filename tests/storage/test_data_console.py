@@ -1,7 +1,5 @@
 """A browser moves a service onto a volume. The health then notices a firewall that closes the volume's port."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

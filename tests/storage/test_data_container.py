@@ -1,7 +1,5 @@
 """`crm protect --container --data` with podman and the real DRBD."""
 
-from __future__ import annotations
-
 import pytest
 from application_machines import unpack
 from applications.table import Application

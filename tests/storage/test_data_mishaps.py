@@ -1,7 +1,5 @@
 """A volume in a file survives what people do to it: a deleted file, a broken handler, a rename, and new machines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

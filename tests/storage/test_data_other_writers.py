@@ -1,7 +1,5 @@
 """Programs outside the service use its folders while the data move. No write of theirs gets lost unnoticed."""
 
-from __future__ import annotations
-
 import pytest
 from rig import Rig
 from rig_client import Client

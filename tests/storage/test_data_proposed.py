@@ -1,7 +1,5 @@
 """With the real DRBD, `crm protect` proposes a volume, also for plain files and for a place that comes later."""
 
-from __future__ import annotations
-
 import json
 import re
 

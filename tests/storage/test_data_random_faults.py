@@ -3,8 +3,6 @@
 VIGIL_SEED and VIGIL_FAULTS choose another run.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import sys

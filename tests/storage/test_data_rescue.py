@@ -1,7 +1,5 @@
 """A volume survives a snapshot that is put back, the loss of a server, a hanging disk and a damaged file system."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The first year of a volume, without drbdadm. A client outside records every write."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

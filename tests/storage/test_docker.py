@@ -1,7 +1,5 @@
 """The manual's unit for Compose with Debian's Docker, which needs a kernel of its own."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Docker's packet rules. They need the emulator, because User-mode Linux has no packet filter for IPv4."""
 
-from __future__ import annotations
-
 import pytest
 from rig import NODES, Rig
 from rig_image import call

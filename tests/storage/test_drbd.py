@@ -1,7 +1,5 @@
 """docs/recipes/drbd.md with the real DRBD, its agent and its handlers. A client outside records every write."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

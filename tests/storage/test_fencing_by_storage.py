@@ -1,7 +1,5 @@
 """Fencing without a power switch: SCSI reservations, poison pills, and a quorum disk."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """GFS2 on a shared volume group, as docs/recipes/gfs2.md sets it up. Both nodes write to it."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

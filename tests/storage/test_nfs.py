@@ -1,7 +1,5 @@
 """docs/recipes/nfs.md on DRBD and on LVM. A third machine writes with versions 3 and 4, and holds a lock with each."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Vigil's own state after a power cut of all machines, which lose their page caches."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -3,8 +3,6 @@
 The old keepers and the guard for Docker then miss their files. No client loses a write, and open alerts stay open.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

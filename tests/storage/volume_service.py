@@ -1,7 +1,5 @@
 """The service `rows` on a volume of `crm protect --data`. It runs as a user who has another id on each node."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

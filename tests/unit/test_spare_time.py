@@ -1,7 +1,5 @@
 """tests/spare_time.py runs CPU-bound tests beside the tests that use lab machines."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Units that restart do so without a limit. The units that a node depends on survive a lack of memory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

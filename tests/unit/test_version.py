@@ -1,7 +1,5 @@
 """The version in the code is that of the package."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

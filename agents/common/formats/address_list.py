@@ -1,7 +1,5 @@
 """Reads where the agents for addresses put them. `addresses.awk` checks the list of ocf:vigil:Addresses."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import NamedTuple

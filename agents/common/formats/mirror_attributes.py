@@ -1,7 +1,5 @@
 """Defines the node attributes of `ocf:vigil:Folders`. Its record has the same form as that of a database."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from enum import StrEnum
@@ -51,7 +49,7 @@ class Overruled(NamedTuple):
         try:
             era, scope, roots = json.loads(value)[:3]
             return cls(int(era), str(scope), tuple(map(str, roots)))
-        except (ValueError, TypeError, KeyError, OverflowError):
+        except ValueError, TypeError, KeyError, OverflowError:
             return None
 
     @property

@@ -4,8 +4,6 @@
 expires, and the reason.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -58,7 +56,7 @@ def _fields(path: Path) -> tuple[MonitorResult | None, int, int]:
     try:
         code, pid, until_s, reason = path.read_text(encoding="utf-8").split(" ", 3)
         return MonitorResult(int(code), reason.strip()), int(pid), int(until_s)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None, 0, 0
 
 

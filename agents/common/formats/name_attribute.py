@@ -1,7 +1,5 @@
 """The node attribute with which `ocf:vigil:DNSName` reports what the authoritative servers say."""
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 from typing import Final, NamedTuple

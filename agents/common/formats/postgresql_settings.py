@@ -1,7 +1,5 @@
 """Reads and writes the parameter `settings`, which has PostgreSQL's settings for all copies."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Defines what a node tells people about its copy, in a private attribute. No decision of the agent rests on it."""
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Mapping
@@ -60,5 +58,5 @@ def parse(text: str) -> ReplicaStatus | None:
             str(each.get("writer", "")),
             None if each.get("encrypted") is None else bool(each["encrypted"]),
         )
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         return None

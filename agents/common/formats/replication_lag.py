@@ -4,8 +4,6 @@ The record is a private node attribute. It changes at each monitor, and a public
 each time. The agent on a standby reads the primary's record, and the status shows those of the standbys.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 from urllib.parse import parse_qsl, urlencode
 
@@ -68,5 +66,5 @@ def parse(text: str) -> ReplicationLag | None:
             int(fields["flow_s"]) if "flow_s" in fields else None,
             int(fields["answer"]) if "answer" in fields else None,
         )
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None

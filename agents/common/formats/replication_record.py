@@ -1,7 +1,5 @@
 """Defines what the cluster stores about the copies of a database: one cluster property, and one word for each node."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, NamedTuple
 
@@ -92,7 +90,7 @@ def parse(text: str) -> ReplicationRecord | None:
         return ReplicationRecord(
             fields["database"], era, serial, fields["primary"], standbys, fields["mode"] == "sync", slack
         )
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """The settings of the sessions with routers, and the node attributes in which the agents report. It has no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """What the steps of all set-ups need to read the values that another node has sent."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

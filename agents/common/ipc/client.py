@@ -12,8 +12,6 @@ command was called from (`RUN_DIR/commands/crm_mon`), or else in /run/vigil. Eve
 `unavailable` when no daemon answers, `timeout`, or the daemon's own refusal.
 """
 
-from __future__ import annotations
-
 # The C module: its Python wrapper (enums, selectors) costs 8 ms and adds nothing that is used here.
 import _socket as socket
 import os

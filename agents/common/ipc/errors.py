@@ -7,8 +7,6 @@ The tools that agents call inside a monitor import this module. So it uses the s
 `dataclasses` or `re` at run time, which would take longer than the whole call.
 """
 
-from __future__ import annotations
-
 from collections import namedtuple
 
 TYPE_CHECKING = False

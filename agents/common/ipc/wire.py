@@ -10,8 +10,6 @@ stores any byte of the frame. A `WireError` is final for its connection, since t
 The quick tools import this module, like `agents.common.ipc.errors`: no heavy imports.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 

@@ -1,7 +1,5 @@
 """Checks the paths of shared disks: whether a disk may be made there, and whether it is still the open one."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

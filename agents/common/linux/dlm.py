@@ -4,8 +4,6 @@ The kernel has the locks, in lockspaces. The daemon `dlm_controld` tells it the 
 lockspaces of that member stand still until the daemon knows that it is fenced.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final
@@ -22,7 +20,7 @@ def daemon_pid() -> int | None:
     try:
         pid = int(PID_FILE.read_bytes())
         name, state = Path(f"/proc/{pid}/stat").read_text(errors="replace").split()[1:3]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return pid if name == f"({DAEMON})" and state != "Z" else None
 

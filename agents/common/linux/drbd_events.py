@@ -1,7 +1,5 @@
 """Parses `drbdsetup events2 --now --statistics`, whose format DRBD 8.4 and 9 share (drbdsetup(8)). It does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 Fields = dict[str, str]

@@ -6,8 +6,6 @@ A new file needs space, and a node that cannot write its state would have to sto
 keeps the space of the old content under another name. The next content is written into this space.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from pathlib import Path

@@ -5,8 +5,6 @@ hold. An event keeps its mount busy until it has been read and its descriptor is
 `tests/contracts/test_write_events.py` asks the kernel.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 `tests/contracts/test_write_events.py` asks the kernel.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import struct

@@ -1,7 +1,5 @@
 """Calls inotify(7), which Python's standard library lacks."""
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Iterator

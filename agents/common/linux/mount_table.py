@@ -1,7 +1,5 @@
 """Reads the kernel's table of mounts, and /etc/fstab. That never waits for a disk or a server."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

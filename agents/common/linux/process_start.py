@@ -1,7 +1,5 @@
 """Tells a process from a later one with the same id. vigild loads this module, so it avoids pathlib."""
 
-from __future__ import annotations
-
 
 def start_time(pid: int) -> str:
     """Return the start time of a process in the kernel's ticks; empty when it has ended or is a zombie."""

@@ -6,8 +6,6 @@ divides that of the ring. The ids are those of the reader's PID namespace, unlik
 `tests/contracts/test_write_events.py` asks the kernel.
 """
 
-from __future__ import annotations
-
 import errno
 import mmap
 import os

@@ -1,7 +1,5 @@
 """Gives a file the label of SELinux that it would have if a service had made it. The kernel computes that label."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ conda-forge builds Python with the headers of an old Linux. Then `os.pidfd_open`
 `signal.pidfd_send_signal` are missing, although the kernel has them. This module calls them through the C library.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import functools

@@ -3,8 +3,6 @@
 Its flags do not say that. Since Linux 6.12, ext4 refuses all writes after an error, and still shows as writable.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

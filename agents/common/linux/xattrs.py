@@ -1,7 +1,5 @@
 """Says which extended attributes a copy takes to another file system."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import Final

@@ -4,8 +4,6 @@ It waits for no client. If too many are connected, the oldest of the busiest add
 keep a load balancer from its answer.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import selectors

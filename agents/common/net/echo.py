@@ -1,7 +1,5 @@
 """Sends ICMP echo requests, and reads their replies. The kernel of the other machine answers, however busy it is."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

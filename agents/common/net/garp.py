@@ -11,8 +11,6 @@ it starts in milliseconds, even on a machine without this package:
 An announcement is sent as request and as reply, because some equipment learns only from one of them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import socket

@@ -1,7 +1,5 @@
 """Asks an application whether it works. A check is a URL with http, https or tcp, or a command for the shell."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ As in `agents.runner.exit_watch`, the news is only a reason to run a monitor. Th
 monitor's interval, so that a link which flaps cannot hurry through the `rise` of its check.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Finds the addresses that this machine holds, and a keepalived that could change them."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

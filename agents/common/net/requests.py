@@ -3,8 +3,6 @@
 A monitor starts Python for each question, so this module defines no dataclasses, and loads HTTP only on demand.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Finds this machine's way to an address that need not be in one of its networks, as on a server with a /32."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import ip_address, ip_network
 from typing import Any, NamedTuple

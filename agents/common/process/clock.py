@@ -1,7 +1,5 @@
 """The monotonic clock of the daemons, in milliseconds. Modules without I/O get the time from their callers."""
 
-from __future__ import annotations
-
 import time
 from functools import cache
 

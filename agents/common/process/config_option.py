@@ -4,8 +4,6 @@ argparse, with the modules that it loads, would keep up to 1 MiB in each daemon 
 loaded only for help, for errors and for unusual spellings of the option.
 """
 
-from __future__ import annotations
-
 import sys
 
 RESOLVED = "the resolved configuration (RUN_DIR/resolved.json)"

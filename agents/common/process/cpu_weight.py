@@ -10,8 +10,6 @@ only in a new session.
 Without CAP_SYS_NICE nothing is raised. Neither is a process that the administrator has given another priority.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 

@@ -1,7 +1,5 @@
 """Runs work that may hang beside the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

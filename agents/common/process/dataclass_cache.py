@@ -8,8 +8,6 @@ of Python has its own file. `kept` sets the name `exec` in the module `dataclass
 then takes the built-in function.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import marshal

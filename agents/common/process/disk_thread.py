@@ -4,8 +4,6 @@ A local disk hangs while a hypervisor takes a snapshot (fsfreeze(8)), while mult
 the kernel writes a large backlog. The node is healthy then, and must not be taken for dead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -1,7 +1,5 @@
 """Keeps Python's garbage collector away from the model of a cluster while that is in use."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager

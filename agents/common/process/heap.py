@@ -4,8 +4,6 @@ Theory of operation. A large configuration or status needs many MiB for a moment
 pieces in use lie between the free ones. So a daemon asks glibc to release the memory, once after each burst of work.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

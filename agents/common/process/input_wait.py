@@ -4,8 +4,6 @@ Linux does not count the time in which a process is stopped against the timeout 
 lets run for a hundredth of the time would pause a hundred times too long. poll(2) keeps its deadline.
 """
 
-from __future__ import annotations
-
 import select
 from collections.abc import Iterable
 

@@ -3,8 +3,6 @@
 vigild needs this module at its start, so it imports nothing large.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 
@@ -15,5 +13,5 @@ def is_journal(descriptor: int, environment: Mapping[str, str]) -> bool:
         device, inode = environment.get("JOURNAL_STREAM", "").split(":")
         found = os.fstat(descriptor)
         return (found.st_dev, found.st_ino) == (int(device), int(inode))
-    except (ValueError, OSError):
+    except ValueError, OSError:
         return False

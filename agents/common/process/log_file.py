@@ -1,7 +1,5 @@
 """Writes a daemon's log to a file. Neither logrotate nor a disk that is full or hangs stops the daemon."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -5,8 +5,6 @@ many were left out. Warnings and errors are of one kind if they differ only in n
 Names and addresses keep them apart, so one fault never hides another. Lines for debugging are not limited.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import time

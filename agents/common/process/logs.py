@@ -4,8 +4,6 @@ In a file and on a terminal, each line begins with the time, the daemon and the 
 time itself. It reads the level from a prefix (`<4>`, sd-daemon(3)), so that `journalctl -p warning` works.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from pathlib import Path

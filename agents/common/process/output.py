@@ -3,8 +3,6 @@
 Each command that prints names or values calls `accept_every_character` at its start.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

@@ -4,8 +4,6 @@ The daemon also works without them. The log has a line for what is not permitted
 (MCL_ONFAULT), so unused memory is not resident.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import resource

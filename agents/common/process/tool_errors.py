@@ -1,7 +1,5 @@
 """Finds the reason of a failure in the output of a database's tool. Its last line is seldom that reason."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

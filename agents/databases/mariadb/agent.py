@@ -1,7 +1,5 @@
 """The agent's class, and its checks of a node."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from agents.databases.mariadb.parameters import Parameters

@@ -1,7 +1,5 @@
 """Repeats a measurement beside the keeper's rounds, because the thing that it measures may hang."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ Each side sends a random number. The keys follow from both and from the secret, 
 sealed with AES-GCM and its serial number, so none can be read, changed, repeated or left out.
 """
 
-from __future__ import annotations
-
 import hmac
 import itertools
 import os

@@ -5,8 +5,6 @@ each has a second name meanwhile. Afterwards they are retired: they are back in 
 index. The server goes on with the next number, and the keeper lets them expire.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

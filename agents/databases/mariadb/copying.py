@@ -4,8 +4,6 @@ The donor sends the size of its data, and waits for the standby's word to begin.
 empty message, the backup's error or another empty message, and its exact position.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,7 +1,5 @@
 """Reads a data folder without its server, and keeps the node's notes beside it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Watches each disk that the server writes to."""
 
-from __future__ import annotations
-
 import errno
 import os
 import tempfile

@@ -9,8 +9,6 @@ log to the replicated state. The relay log stays, so the copy stays entitled. In
 outside.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ The input is the output of SHOW BINLOG EVENTS. Whatever is not known to be harml
 REPAIR TABLE, which can drop rows, and DROP TABLE IF EXISTS, whose event does not say whether there was a table.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines what a node notes and tells about its MariaDB, besides `agents.keeper.facts`."""
 
-from __future__ import annotations
-
 import json
 from typing import Final, NamedTuple, TypeVar
 
@@ -123,5 +121,5 @@ def parse(kind: type[_Value], text: str) -> _Value:
         fields = json.loads(text)
         found = (fields.get(name, default) for name, default in kind._field_defaults.items())
         return kind._make(tuple(each) if isinstance(each, list) else each for each in found)
-    except (AttributeError, ValueError):
+    except AttributeError, ValueError:
         return kind()

@@ -3,8 +3,6 @@
 No other copy has those, so a new copy must not take them away.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ A position has the last GTID of each domain. A state has the last one of each do
 in two histories, so a state says exactly which transactions a history has.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Watches this node's server and its copy, and decides when the server starts and when the copy is replaced."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ Each round reads the cluster and then the server, does the work of the role, and
 keeper may be killed at any moment. The server runs on, and the next monitor starts another keeper.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ SET GLOBAL causes no event, and it can make a standby writable. So the glances a
 is one short query, and needs nothing from the cluster. The probes of disks and commits go on beside them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from agents.databases.mariadb.primary import COMMITTING
@@ -44,7 +42,7 @@ class MariadbLookout:
             return self._glance() == self._expected
         except TimeoutError:
             self._server.note_hang()
-        except (AgentFailure, OSError):
+        except AgentFailure, OSError:
             pass  # The next round says why.
         return False
 

@@ -1,7 +1,5 @@
 """Finds MariaDB's programs and reads its option files, in the layouts of Debian, RHEL and SUSE."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

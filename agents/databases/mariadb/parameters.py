@@ -1,7 +1,5 @@
 """Defines the parameters of the agent, and the paths that follow from them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 A new copy would bring the same plugins, with the table mysql.plugin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from agents.databases.mariadb.server import Server

@@ -1,7 +1,5 @@
 """Does the keeper's work beside a primary: the steps of `semisync.lead`, and copies for the standbys."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The promotion is noted as ended before `read_only` goes off. So an open one has never taken a write.
 """
 
-from __future__ import annotations
-
 from agents.databases.mariadb import required_settings
 from agents.databases.mariadb.instance import Instance
 from agents.databases.mariadb.server import Server

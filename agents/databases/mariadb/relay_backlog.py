@@ -4,8 +4,6 @@ The input is the output of SHOW RELAYLOG EVENTS, so the server decodes and decry
 the standby cannot have confirmed any other.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

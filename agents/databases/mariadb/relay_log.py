@@ -8,8 +8,6 @@ the server discard it. And either it was flushed, or the machine has not restart
 `sync_relay_log=1` the server does so before it confirms. Any other log is applied, too, but does not entitle the copy.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

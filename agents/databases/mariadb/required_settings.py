@@ -1,7 +1,5 @@
 """Names the conditions of the promise, and finds those that a running server breaks (sans-I/O)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

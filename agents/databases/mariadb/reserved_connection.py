@@ -5,8 +5,6 @@ that privilege. If that place is taken and the agent needs another, the limit ri
 one more such account gets in, and no other client. The limit returns when the crowd has gone.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from agents.databases.mariadb.server import Server

@@ -4,8 +4,6 @@ A standby marks each replicated event as SLAVESIDE_DISABLED, whether the site ha
 tells the others a list of words: one for each event whose state it knows, and one if its scheduler runs.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Mapping
 from contextlib import suppress

@@ -6,8 +6,6 @@ newcomer if it has none. Any other newcomer joins while all invited ones are ent
 with it. A mark is taken only when each other standby has stopped confirming.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from agents.common.formats.replication_record import ReplicationRecord

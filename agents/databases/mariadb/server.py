@@ -1,7 +1,5 @@
 """Starts and stops the server of this node, and keeps the agent's accounts in it."""
 
-from __future__ import annotations
-
 import hmac
 import os
 import re

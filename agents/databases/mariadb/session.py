@@ -1,7 +1,5 @@
 """The keeper's connection to its own server. Nothing that it does goes to the binary log."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

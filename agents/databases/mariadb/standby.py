@@ -9,8 +9,6 @@ A new connection discards the relay log, too. So the standby first applies it. I
 takes long or fails, and if a primary has answered since. That primary has all that was acknowledged.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

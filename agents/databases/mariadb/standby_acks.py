@@ -6,8 +6,6 @@ The distance to that aim is its lag, however late the report arrives. That credi
 long, or if commits wait in vain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds the tables of a primary that have no transactions. A crash can leave them different from the binary log."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 from typing import Final
 

@@ -4,8 +4,6 @@ From 11.4 on, a standby verifies the primary's certificate by default. The one t
 the password. One from a trusted authority has to name the host, and hardly any names an IP address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

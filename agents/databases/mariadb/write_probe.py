@@ -4,8 +4,6 @@ The transaction inserts a row and deletes it, in a table that each server has. I
 no GTID and waits for no standby. `standby_acks` and `disks` watch those two parts of a commit.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from typing import Final

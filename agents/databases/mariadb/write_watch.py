@@ -1,7 +1,5 @@
 """Says whether the primary takes writes, and keeps track of its scheduled events and its tables."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -6,8 +6,6 @@ pgBackRest with `archive-async` takes its work from an `archive_status` beside t
 So the agent's folder has one, and pg_wal has a link to it meanwhile.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -5,8 +5,6 @@ not be rewound. The only trace is that warning in the log, which PostgreSQL neve
 it grows, and notes the doubt on the disk. A log that would not get the warning proves nothing, and is a doubt, too.
 """
 
-from __future__ import annotations
-
 import gettext
 from contextlib import suppress
 from functools import cache

@@ -1,7 +1,5 @@
 """Keeps the files of a running server as the parameters say, and finds what people should know about its settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ takes its memory. So a second postmaster starts on a scratch folder that has the
 no data and no port. It writes postmaster.opts when all that has worked, and then ends for lack of WAL.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

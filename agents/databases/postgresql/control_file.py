@@ -1,7 +1,5 @@
 """Reads PostgreSQL's control file, and its notation of positions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads a data folder without its server, and keeps the node's notes beside it."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys
@@ -51,7 +49,7 @@ class DataFolder(Notebook):
             said = self._account.run(self._given.programs_dir / "pg_controldata", self.path)
             try:
                 self._control = content, parse_control(said)
-            except (KeyError, ValueError):
+            except KeyError, ValueError:
                 raise AgentFailure(f"pg_controldata cannot read {self.path}: {said[:200]}") from None
         return self._control[1]
 

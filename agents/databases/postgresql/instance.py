@@ -1,7 +1,5 @@
 """Watches this node's server and its copy, and makes a standby follow its primary."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final

@@ -9,8 +9,6 @@ monitor starts another keeper.
 In maintenance it only looks at a standby. It still leads a primary, because commits would wait for a stopped standby.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import closing, suppress
 from pathlib import Path

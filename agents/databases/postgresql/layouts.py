@@ -1,7 +1,5 @@
 """Finds PostgreSQL where the packages of each distribution put it."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import suppress

@@ -5,8 +5,6 @@ Synchronization). That needs `hot_standby_feedback`, which holds back the primar
 only while such a slot exists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 

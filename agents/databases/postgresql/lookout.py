@@ -5,8 +5,6 @@ an open write, a full disk, and a server that hangs. The server gets less time t
 longer than between two rounds. So a hang is a failure at the same moment.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import closing, suppress
 from pathlib import Path
@@ -76,10 +74,10 @@ class PostgresqlLookout:
                     return None
                 server.knocked_s = self._clock.steady_s()
             return server.query(_GLANCE, prepared=True, within_s=self._patience_s(self.seen_s))
-        except (TimeoutError, BlockingIOError):
+        except TimeoutError, BlockingIOError:
             server.disconnect()
             server.note_hang()
-        except (AgentFailure, OSError):
+        except AgentFailure, OSError:
             pass
         return None
 

@@ -6,8 +6,6 @@ folder first, and put back afterwards. An unknown name that the primary has, too
 Those must fit the database, so the primary's version stays.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Defines the parameters of the agent, and the paths that follow from them. The agent and its keeper both read them."""
 
-from __future__ import annotations
-
 import re
 from functools import cached_property
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Does the keeper's work beside a primary: the role and the slots for standbys, and the steps of `rules.lead`."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -4,8 +4,6 @@ Theory of operation. The copy first replays all that it has confirmed. So its ne
 a copy that cannot do it fails while the record is unchanged. `Promoting` has the order of the other steps.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

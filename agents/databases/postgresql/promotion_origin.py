@@ -5,8 +5,6 @@ primary. So each node notes the role that the cluster has given to its copy. Bef
 traces which PostgreSQL leaves in the folder. The result is a fact in the notes, and `rules` draws the conclusions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple

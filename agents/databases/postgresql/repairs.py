@@ -5,8 +5,6 @@ pg_basebackup wants empty folders, so a copy then arrives in a subfolder. pg_rew
 would delete what they do not know, so they do not run there.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Generator, Iterator, Mapping

@@ -3,8 +3,6 @@
 A standby confirms WAL when it is on its disk. That keeps a write only if the replay can get there.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from typing import Final

@@ -1,7 +1,5 @@
 """Starts, asks and stops the local server. It uses signals, because pg_ctl looks only ten times a second."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal
@@ -330,7 +328,7 @@ class Server:
                 self.connection.query("SET synchronous_commit = local")
             self.connection.limit(within_s or self.given.server_timeout)
             return self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
-        except (OSError, AgentFailure):
+        except OSError, AgentFailure:
             self.disconnect()
             raise
 
@@ -357,10 +355,10 @@ class Server:
             hold = replay.hold_of(*waits.partition(" ")[::2])
             end = max(position.lsn, lsn_of(received))
             return Seen(False, position, end, bool(timeline), hold, bool(target), bool(received))
-        except (TimeoutError, BlockingIOError):
+        except TimeoutError, BlockingIOError:
             self._hangs, self._is_late = True, False
             raise AgentFailure(f"PostgreSQL has not answered for {self.given.server_timeout:g} s") from None
-        except (FileNotFoundError, ConnectionError):
+        except FileNotFoundError, ConnectionError:
             return None
         except SqlError as error:
             if error.state.startswith("57"):  # operator intervention: it starts, stops, or has ended the session

@@ -3,8 +3,6 @@
 PostgreSQL reads postgresql.auto.conf last, so no other file overrides these settings. All other lines stay as they are.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import shutil

@@ -3,8 +3,6 @@
 It knows only what the keeper needs: a Unix socket, a login without a password, and results as text.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Mapping
@@ -42,7 +40,7 @@ class Connection:
                 self._socket.settimeout(None)
             else:
                 self.rows()
-        except (OSError, SqlError):
+        except OSError, SqlError:
             self.close()
             raise
 

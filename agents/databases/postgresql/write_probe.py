@@ -5,8 +5,6 @@ its own, which locks a row of the catalog and changes nothing. So an idle databa
 probe waits for is the reason. A lock or a standby is only reported. A disk is a fault, because another node has others.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import closing, suppress
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Runs one step: `python -m agents.databases.setup SERVICE STEP`. Job and result are JSON on the standard streams."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import asdict, replace
 from typing import Any, Final

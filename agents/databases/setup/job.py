@@ -1,7 +1,5 @@
 """The values that wizard, daemon and machine exchange."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """Prepares MariaDB for `ocf:vigil:MariaDB`. That agent makes the accounts and the copies itself."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

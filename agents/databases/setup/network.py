@@ -1,7 +1,5 @@
 """Checks that a machine can hold the address of a database, and can find the other servers."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import socket

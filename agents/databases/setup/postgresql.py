@@ -1,7 +1,5 @@
 """Prepares PostgreSQL for `ocf:vigil:PostgreSQL`. That agent makes the accounts and the copies itself."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 That agent promotes any server at the first start. So all of them get the data beforehand.
 """
 
-from __future__ import annotations
-
 import glob
 import re
 import shlex

@@ -6,8 +6,6 @@ so zeros at the end belong to none, and their removal loses nothing. All other d
 `redis-check-aof --fix` also deletes the good commands after it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Programs, files and processes of a database's machine."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import select

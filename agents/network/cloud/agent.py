@@ -8,8 +8,6 @@ address last. Only there does a start succeed without the provider, so that a re
 `checks` confirms that later, and lets the cluster forget the failed starts when the API is back.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import nullcontext, suppress
 from ipaddress import ip_address

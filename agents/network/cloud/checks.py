@@ -5,8 +5,6 @@ round. Only the node that runs an address repairs it, and it asks its cluster ri
 one hour are limited, so that a fight with another program cannot use up the requests that a fencing needs.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Collection, Mapping

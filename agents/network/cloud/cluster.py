@@ -4,8 +4,6 @@ The fence device is the only place of the account. So an address follows a new c
 needs no restart for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property

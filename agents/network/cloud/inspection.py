@@ -4,8 +4,6 @@ That is so if the cluster has an account, and the provider can give the address 
 not answer, nobody knows that for a new address, so it is refused. A configured address keeps its kind.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network

@@ -4,8 +4,6 @@ The notes have the names of addresses, and not of resources. So the probe finds 
 started, and a renamed resource keeps its note.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """ocf:vigil:Director: a load balancer whose real servers are checked."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import signal

@@ -11,8 +11,6 @@ no serving server meanwhile, so that a routed address withdraws its route if the
 A reload replaces the process. The new one finds the file, and continues with the table that the kernel has.
 """
 
-from __future__ import annotations
-
 import os
 import queue
 import signal

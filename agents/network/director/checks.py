@@ -1,7 +1,5 @@
 """Checks real servers. Each check returns the problem, or an empty text if the server works."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -20,8 +20,6 @@ keys with the id of a datagram. So the keys have hashes of IPv6 addresses and of
 the moment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

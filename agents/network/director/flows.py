@@ -9,8 +9,6 @@ This module uses netlink directly (linux/netfilter/nfnetlink_conntrack.h), becau
 `conntrack`.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterator
 from typing import Final

@@ -6,8 +6,6 @@ IPVS silently drops the packets for a removed server until its connections expir
 (Documentation/networking/ipvs-sysctl.rst).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Applies the table of servers to the kernel: with IPVS if it is available, else with nftables."""
 
-from __future__ import annotations
-
 import json
 import socket
 import zlib

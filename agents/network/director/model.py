@@ -1,7 +1,5 @@
 """Reads the parameters of a director, and checks all of them together."""
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Exchanges messages with netfilter in the kernel (netlink(7), linux/netfilter/nfnetlink.h)."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -10,8 +10,6 @@ own, because the nft of Debian 11 and 12 aborts on a rule that writes more than 
 With `dr`, this module assigns the buckets to the servers, and `direct` writes the rules around them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

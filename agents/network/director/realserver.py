@@ -5,8 +5,6 @@ ARP for it. The kernel's settings for this apply to the whole machine, and sever
 resource saves the old values, and the last one restores them.
 """
 
-from __future__ import annotations
-
 import fcntl
 import ipaddress
 import json

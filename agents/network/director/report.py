@@ -3,8 +3,6 @@
 A process of the last release may outlive an upgrade, as the writer or as a reader. So fields are only added.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import asdict, dataclass, field, fields
@@ -47,7 +45,7 @@ class Report:
         """Return the file's content. Without a file, the report is empty."""
         try:
             found = json.loads(path.read_text(encoding="utf-8"))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return cls()
         return cls(**{each.name: found[each.name] for each in fields(cls) if each.name in found})
 

@@ -5,8 +5,6 @@ chains and its rules, which is cheap enough for several times a second. It misse
 anonymous sets, which cannot change without their rule.
 """
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import suppress
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ failures, so that a lost packet removes no server. After a failure, it needs `ri
 at once. A check may also set the server's weight. When no server is left, the sorry server takes over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

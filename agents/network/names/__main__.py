@@ -1,7 +1,5 @@
 """Runs the step of the set-up: `python -m agents.network.names inspect`."""
 
-from __future__ import annotations
-
 from agents.checks.step_program import serve
 from agents.network.names.checks import survey
 

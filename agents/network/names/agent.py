@@ -1,7 +1,5 @@
 """The agent ocf:vigil:DNSName: runs the keeper of `agents.network.names`. None of its actions asks a DNS server."""
 
-from __future__ import annotations
-
 import hashlib
 import sys
 import time

@@ -1,7 +1,5 @@
 """Finds out whether this node could move a name. It changes no record, and never runs the user's command."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The background process of ocf:vigil:DNSName: `python -m agents.network.names.keeper`. `rules` makes its decisions."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

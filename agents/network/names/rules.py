@@ -4,8 +4,6 @@ A silent server proves nothing. It holds nothing up, because the lost site may h
 old address to others, so the name is not confirmed until it answers.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

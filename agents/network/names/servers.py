@@ -4,8 +4,6 @@ The zone and its servers are asked from the configured servers first, and then f
 itself is asked only from the servers in the zone's NS records, because a resolver answers from its cache.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

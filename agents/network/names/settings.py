@@ -1,7 +1,5 @@
 """Reads the parameters of a name, and the key files of BIND and Knot. No error quotes a key."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterable, Mapping

@@ -6,8 +6,6 @@ address stays on the machine meanwhile, so the packets that are under way are st
 what has become of the announcement, so that a slow routing daemon delays no withdrawal.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import threading
 import time

@@ -1,7 +1,5 @@
 """Publishes node attributes, and notices when this node's crm stops answering."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path

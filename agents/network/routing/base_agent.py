@@ -1,7 +1,5 @@
 """The base of the two agents. Each has a process that works in rounds, and writes its state to a file."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -69,7 +67,7 @@ def save(path: Path, **values: object) -> None:
 def load(path: Path) -> dict[str, Any]:
     try:
         return dict(json.loads(path.read_text(encoding="utf-8")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
 
 

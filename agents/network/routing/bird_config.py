@@ -5,8 +5,6 @@ one interface, so an address comes and goes without a new configuration. A new r
 which keeps the sessions open.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import zlib
 from collections.abc import Iterator, Mapping, Sequence

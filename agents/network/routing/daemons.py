@@ -3,8 +3,6 @@
 `tests/integration/recipes/test_routed_addresses.py` asks the real daemons.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import re

@@ -5,8 +5,6 @@ Each change of a route makes the routers spread the connections anew. So a route
 The first announcement does not wait, so that a failover is not delayed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from agents.common.formats.routing_attributes import RECOVERING

@@ -6,8 +6,6 @@ address, and that one answers. The kernel would deliver such a ping locally, so 
 With a multihop session it goes to the first hop, through which the clients' packets have to come as well.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import socket
@@ -41,7 +39,7 @@ def forwards(neighbour: Neighbour, address: Address) -> bool:
             link.sendto(ping(neighbour.own, address, token), target)
             while not link.recv(128).startswith(token, _TOKEN_AT[address.version]):
                 pass  # This packet came before the filter.
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

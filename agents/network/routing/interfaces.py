@@ -7,8 +7,6 @@ renews it, the kernel removes it, and the daemon withdraws the route.
 The interfaces are the two ends of a veth pair, because not every kernel has dummy interfaces. They carry no packets.
 """
 
-from __future__ import annotations
-
 import fcntl
 import ipaddress
 import json
@@ -70,7 +68,7 @@ def _distant(router: Address) -> Neighbour:
         route = ip("route", "get", router)[0]
         gateway = route.get("gateway") or route.get("via", {}).get("host") or router
         return Neighbour(router, route["dev"], ipaddress.ip_address(route["prefsrc"]), ipaddress.ip_address(gateway))
-    except (AgentFailure, LookupError):
+    except AgentFailure, LookupError:
         return Neighbour(router, "", type(router)(0), router)
 
 

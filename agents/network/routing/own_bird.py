@@ -1,7 +1,5 @@
 """Runs Vigil's own BIRD beside whatever routing daemon the machine has."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -8,8 +8,6 @@ A file for each address brings the rank to the process that configures BIRD. The
 because ECMP needs equal metrics.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from contextlib import suppress
 from pathlib import Path

@@ -5,8 +5,6 @@ is down is no failure, because a restart would not repair the router. It is publ
 for the status.
 """
 
-from __future__ import annotations
-
 import shutil
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The agent ocf:vigil:VRRP: runs the speaker of `agents.network.vrrp`."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """The request with which a command makes this node's speakers hand their addresses over."""
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager

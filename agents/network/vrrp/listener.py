@@ -1,7 +1,5 @@
 """Listens for other routers after the cluster has stopped advertising. A backup is silent until then."""
 
-from __future__ import annotations
-
 import select
 import socket
 import time

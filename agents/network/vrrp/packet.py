@@ -1,7 +1,5 @@
 """Advertisements of VRRP 2 (RFC 3768 5.1) and VRRP 3 (RFC 9568 5.1) as bytes. The password is that of RFC 2338."""
 
-from __future__ import annotations
-
 import hmac
 import struct
 from dataclasses import dataclass

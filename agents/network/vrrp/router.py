@@ -11,8 +11,6 @@ While keepalived runs on the same machine, the router is silent and only reports
 process has gone, the router continues in its state. Times are monotonic milliseconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The settings of virtual routers, and their form as parameters of the agent."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

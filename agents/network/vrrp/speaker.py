@@ -4,8 +4,6 @@ It never waits for the cluster, so its advertisements go on while the daemons ar
 resignation, because the addresses stay when VRRP is switched off.
 """
 
-from __future__ import annotations
-
 import json
 import select
 import socket

@@ -1,7 +1,5 @@
 """The raw socket of one virtual router (raw(7), ip(7), ipv6(7))."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import sys

@@ -7,8 +7,6 @@ time: a unit that runs before Docker. After a boot it switches the policies off 
 Docker does not document these files. `tests/storage/test_docker.py` tries the real ones.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

@@ -10,8 +10,6 @@ names nothing. `unread` tells of such starts.
 systemctl shows a command line without its quotes. So the words of a path are joined again until they name a file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ Only newer versions of Docker's Compose note them in a label, so this reads the 
 no parser of YAML. In doubt all services count, because a container that is left out can run on two nodes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final

@@ -4,8 +4,6 @@ A question must not start Docker through its socket: it would start the containe
 engine that does not run, and has left no container running, is not asked.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

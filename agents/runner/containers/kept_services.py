@@ -1,7 +1,5 @@
 """The services that a project of `crm protect --compose` still has. Its keeper lists them for the monitor."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

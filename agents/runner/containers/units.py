@@ -8,8 +8,6 @@ A unit without containers must not pay for that. So its commands are read at its
 after each start. A recovery uses what is known.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence

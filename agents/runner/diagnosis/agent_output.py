@@ -12,8 +12,6 @@ The runner hides the values of secret parameters (`covered`), because the output
 the CIB.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

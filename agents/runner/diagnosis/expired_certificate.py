@@ -4,8 +4,6 @@ Theory of operation. The configuration of a server names its certificates. `grep
 separate processes, because a dead disk blocks every process that reads from it.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Mapping, Sequence

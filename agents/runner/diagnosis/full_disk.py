@@ -4,8 +4,6 @@ Theory of operation. The parameters of a resource name its folders. `df` examine
 process, because a dead disk or NFS server blocks every process that accesses it.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Mapping
 from typing import Final

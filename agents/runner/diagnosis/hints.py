@@ -9,8 +9,6 @@ An exit reason may quote an application's log, so anybody may have written it. N
 delete a file, and each word that it takes from the reason into a command is quoted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the port number in an agent's message about a port that is already in use."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

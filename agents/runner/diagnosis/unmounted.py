@@ -1,7 +1,5 @@
 """Finds a file system that a failed service uses, and that is in /etc/fstab but not mounted."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Mapping
 from typing import Final

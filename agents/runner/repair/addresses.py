@@ -10,8 +10,6 @@ address.
 A spare gets the same news when somebody adds the address there. It repairs nothing, and only has its check run at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

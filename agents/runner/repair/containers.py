@@ -7,8 +7,6 @@ those of a wrapper's part do (`agents.runner.systemd.watch`).
 A person may restart a container, or let Compose replace it. So an end counts only after a grace time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final

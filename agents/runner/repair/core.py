@@ -1,7 +1,5 @@
 """Runs the operations of a daemon, and gives each recurring monitor the care that its agent needs."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -6,8 +6,6 @@ the container's address or network. So each table that has once named these must
 Docker cannot write its rules again without a restart of all its containers. That is left to a person.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress

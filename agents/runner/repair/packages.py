@@ -15,8 +15,6 @@ after a clean stop the name counts anywhere. rpm does not tell the state of a pa
 its work counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

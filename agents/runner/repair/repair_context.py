@@ -1,7 +1,5 @@
 """What a repair may do, and the record of the repairs of one resource."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace

@@ -7,8 +7,6 @@ If the shell could not execute a command of the script, the script has not exami
 these words. `start` and `stop` must return 0 even if there is nothing to do.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

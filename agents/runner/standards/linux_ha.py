@@ -13,8 +13,6 @@ Their descriptions list the operations of a resource (`start`, `stop`). `describ
 the device.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ parameters. The exit codes of `status` have other meanings than those of the oth
              6 not configured 7 not running
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

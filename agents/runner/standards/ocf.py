@@ -12,8 +12,6 @@ The functions set the locale `C` for the agent and its service, but only after t
 agent that reads them gets no locale from us. Otherwise that program would load the locale's files in every operation.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Mapping

@@ -12,8 +12,6 @@ If no fence agent has the name, it may be that of a Linux-HA plugin (`external/i
 `agents.runner.standards.linux_ha` runs these.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -5,8 +5,6 @@ operation's output, which the log and the events keep. The most telling line joi
 meanwhile, so a journal that is slow or missing is left out. So is one whose unit's secrets cannot be read in time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

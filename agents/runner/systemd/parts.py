@@ -8,8 +8,6 @@ wrapper: by `PartOf=` or `BindsTo=`, or because nothing else pulls it in. So doc
 Compose. A part can be a wrapper itself.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping

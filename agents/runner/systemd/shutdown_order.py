@@ -8,8 +8,6 @@ The daemon's own unit cannot have this order. It would delay the boot, because `
 server, which may be a guest. And no scope could begin during `systemctl stop vigild`. Only a shutdown stops a target.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -4,8 +4,6 @@ A timer with `Persistent=true` reads the time of its file when it starts, and ru
 then (systemd.timer(5)). Without a file it takes the present for the last run. Times are nanoseconds since the epoch.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterable, Mapping

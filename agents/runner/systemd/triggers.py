@@ -17,8 +17,6 @@ A monitor changes nothing, so a trigger that systemd starts at boot can still st
 stopped it on this node. The administrator has to disable it, like the unit itself. `self_starting` finds such units.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path

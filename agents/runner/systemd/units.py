@@ -49,8 +49,6 @@ irreversible (systemctl(1), `--job-mode=`). The cluster's start of a socket or p
 that it triggers. Otherwise the first client would use up its attempts (systemd.socket(5), TriggerLimitBurst=).
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

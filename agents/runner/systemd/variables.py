@@ -5,8 +5,6 @@ rule of `agents.common.secrecy`. In a file that not all users may read, so is ea
 whatever its name is. Hiding the other values, such as ports and paths, would make a failure unreadable.
 """
 
-from __future__ import annotations
-
 import glob
 import re
 import shlex

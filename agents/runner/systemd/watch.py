@@ -15,8 +15,6 @@ A daemon with `Restart=always` looks the same if it ends with success at its sta
 it, because `RestartSec=` can put any time between them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

@@ -9,8 +9,6 @@ any signal, is still a failure that the cluster counts and recovers.
 SIGTERM, and calls the result `timeout`. The drop-in of such a unit also lets it restart after that signal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Adds what the keeper of a project has found to the check of the project's unit."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -4,8 +4,6 @@ The keeper asks often, and streams images. So this module uses the engine's HTTP
 A question through the socket would start a Docker that a person has stopped, so that one is not asked.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,7 +1,5 @@
 """The values that `crm.workflows.protect.compose` and the nodes exchange, and the names of a project's parts."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -8,8 +8,6 @@ image with a mark counts as missing.
 A copy gets a name of its own, so that it does not count as dangling. The names that people use change only at a start.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import re

@@ -8,8 +8,6 @@ cluster of one that runs. What the node lacks, and how its containers are, stand
 standing guard, which switches them off at the next boot.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import sys

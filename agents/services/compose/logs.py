@@ -1,7 +1,5 @@
 """Reads the last lines that the containers of a project have logged, without the secrets of their variables."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Final

@@ -4,8 +4,6 @@ A volume is mounted on one node. The mirror gives each node all files, and so th
 copy counts.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Theory of operation. Only the node with the data can read the project's files. I
 node, and the spare fetches that with the list of images. So the spare reports each obstacle, as one of its own.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterable, Iterator

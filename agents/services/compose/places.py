@@ -1,7 +1,5 @@
 """Looks at the paths of this machine for `project`, which has no I/O."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

@@ -6,8 +6,6 @@ containers know the volumes that their images ask for. This module has no I/O, a
 variables.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -12,8 +12,6 @@ Only the node with the data has the file. A change holds its folder open, so it 
 The copy that a mirror gives to the spare counts as absent.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """Inspects a node for `crm protect --compose`, and installs and removes a project's two units."""
 
-from __future__ import annotations
-
 import grp
 import json
 import os

@@ -9,8 +9,6 @@ same one. If the name was on a newer image, as after a pull, that image gets it 
 given, a further file names the image by its id.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import stat

@@ -1,7 +1,5 @@
 """Runs one step: `python -m agents.services.guests STEP`. Order and result are JSON on the standard streams."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The lasting conditions of virtual machines and containers."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from dataclasses import replace

@@ -4,8 +4,6 @@ Theory of operation. The monitor asks podman, and runs nothing inside, so the im
 new container. A stopped one stays until then, for its log. Volumes are never removed.
 """
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The steps of `crm protect --container` on one host."""
 
-from __future__ import annotations
-
 import errno
 import shlex
 import shutil

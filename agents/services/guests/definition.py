@@ -7,8 +7,6 @@ A note on the node has digests of both at their last agreement. If libvirt's fil
 edited it. A definition that is replaced or removed is kept as a file first.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib
@@ -38,7 +36,7 @@ def unpack(packed: str, name: str) -> str:
     try:
         xml = gzip.decompress(base64.b64decode(packed)).decode()
         found = ElementTree.fromstring(xml).findtext("name")
-    except (ValueError, OSError, EOFError, zlib.error, ElementTree.ParseError):
+    except ValueError, OSError, EOFError, zlib.error, ElementTree.ParseError:
         raise Misconfigured("the definition is damaged; expected the output of: gzip < FILE.xml | base64 -w0") from None
     if found != name:
         raise Misconfigured(f"the definition is that of {found}; expected that of {name}")

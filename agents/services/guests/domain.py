@@ -4,8 +4,6 @@ QEMU's process decides whether the machine exists. The details come from the fil
 own restart. If that file says nothing known, the machine counts as running.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket
@@ -110,12 +108,12 @@ class Domain:
     def _status(self) -> ElementTree.Element:
         try:
             return ElementTree.parse(RUN / f"{self.name}.xml").getroot()
-        except (OSError, ElementTree.ParseError):
+        except OSError, ElementTree.ParseError:
             return ElementTree.Element("domstatus")
 
 
 def _read(path: Path) -> bytes:
     try:
         return path.read_bytes()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return b""

@@ -1,7 +1,5 @@
 """The values that `crm protect`, the daemon and a host exchange about a guest."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ drops all other forwarded packets by default, whatever `ufw allow` says. A spare
 so its rules are read. Any rule that may admit the packets counts as doing so.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

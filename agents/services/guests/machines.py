@@ -1,7 +1,5 @@
 """The steps of `crm protect --vm` on one host."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Runs a live migration, and cancels it before the cluster gives up. The machine then runs on at its source."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import tempfile

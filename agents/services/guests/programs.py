@@ -1,7 +1,5 @@
 """Calls virsh and podman. A failure has the program's own reason."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Reads the arguments of `podman run` (podman-run(1))."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds out what is behind a path, so that hosts can compare it. Equal names do not prove equal data."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

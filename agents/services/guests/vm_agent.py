@@ -4,8 +4,6 @@ Theory of operation. Monitor and stop need only the machine's name: no file, no 
 never miss a running machine, and a stopped libvirtd gets no node fenced. The care for the definition never fails them.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Runs one step: `python -m agents.services.units STEP`. Order and result are JSON on the standard streams."""
 
-from __future__ import annotations
-
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Finds out whether this machine can hold a service's address, and who has it now."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import re

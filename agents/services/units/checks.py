@@ -1,7 +1,5 @@
 """The lasting conditions of units and addresses."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

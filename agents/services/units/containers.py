@@ -1,7 +1,5 @@
 """Adds the containers of a unit to its inspection, and takes their start at boot from the engine."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Sequence

@@ -9,8 +9,6 @@ A note takes the place of each file. dpkg gets a diversion, so an upgrade change
 the old place again are a condition of the unit. `take` and `give` can be repeated after an interruption.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

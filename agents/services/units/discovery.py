@@ -1,7 +1,5 @@
 """Finds all that an application has beside its unit, for the proposal of `crm protect`. It changes nothing."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator, Sequence

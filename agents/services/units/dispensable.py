@@ -3,8 +3,6 @@
 /var/log is not dispensable as a whole, because applications also keep records there, such as accounting data.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ A server on all addresses answers from the node's own address, unless it sets th
 Clients drop such an answer (RFC 2181, section 4). So does a connected socket, and therefore this one is not connected.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import time

@@ -1,7 +1,5 @@
 """The values that `crm protect`, the daemon and a machine exchange."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

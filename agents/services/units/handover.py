@@ -1,7 +1,5 @@
 """Moves the care for units between systemd and the cluster. Starts and stops use the cluster's own agents."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Sequence

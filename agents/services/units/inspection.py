@@ -1,7 +1,5 @@
 """Finds out whether a systemd unit can run on this machine, and what else starts it."""
 
-from __future__ import annotations
-
 import grp
 import hashlib
 import json
@@ -277,7 +275,7 @@ def runs_of(timer: str) -> tuple[int, ...]:
     try:
         (row,) = json.loads(run("systemctl", "list-timers", "--all", "--output=json", "--", timer))
         return tuple(int(row[each] or 0) // 1_000_000 for each in ("last", "next"))
-    except (StepError, ValueError, KeyError, TypeError):
+    except StepError, ValueError, KeyError, TypeError:
         return ()
 
 

@@ -1,7 +1,5 @@
 """What is known of single programs. A row only has what the general rules cannot find out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

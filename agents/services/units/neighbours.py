@@ -5,8 +5,6 @@ But it is not from its package, is not bound to it, and shares no code or settin
 whether it also runs on the other nodes.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

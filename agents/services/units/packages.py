@@ -1,7 +1,5 @@
 """Asks dpkg or rpm what the package of a unit has. Packages from the same source count, such as samba-common."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -6,8 +6,6 @@ Vigil at any folder would get these rights. So a place that a user has chosen co
 The rules are those of path_resolution(7) and acl(5). Capabilities do not count, so a doubt ends in "no".
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import stat
@@ -42,7 +40,7 @@ class Rights:
             name = os.path.normpath(Path(place, parts.pop()))
             try:
                 target, owner = str(Path(name).readlink()), os.lstat(name).st_uid
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 place = name
                 continue
             # A relative link of root leads elsewhere when a user moves it.
@@ -69,7 +67,7 @@ class Rights:
     def _has(self, user: int, path: str, right: int) -> bool:
         try:
             found = os.lstat(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         if found.st_uid == user:  # The owner can set any mode.
             return True

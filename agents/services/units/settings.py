@@ -1,7 +1,5 @@
 """Finds the settings of a unit and their test, from the unit, its package and the table of programs."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

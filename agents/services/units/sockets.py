@@ -1,7 +1,5 @@
 """Lists the sockets that listen on this machine. A trial bind could take a port from a service that starts."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import NamedTuple

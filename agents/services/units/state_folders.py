@@ -14,8 +14,6 @@ count only if its user may write there (`agents.services.units.rights`).
 Logs, locks, caches and what is in memory or on shared storage are no state.
 """
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

@@ -1,7 +1,5 @@
 """Runs one step: `python -m agents.storage.drbd STEP`. Job and result are JSON on the standard streams."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """ocf:vigil:Volume: mounts the folders of a service from its volume."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

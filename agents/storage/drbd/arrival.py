@@ -3,8 +3,6 @@
 The daemon runs these steps around the start and the stop of DRBD. A resource that is no volume gets empty answers.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

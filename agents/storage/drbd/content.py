@@ -10,8 +10,6 @@ Other programs can write after the last comparison. On the way back, the folders
 original cannot be locked in that way, so its later changes are reported.
 """
 
-from __future__ import annotations
-
 import glob
 import hashlib
 import json

@@ -8,8 +8,6 @@ A write to a mapped page changes the ctime only if the page was clean. So the fi
 only files whose ctime is older than that flush.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -4,8 +4,6 @@ A file or a logical volume has the volume's random id in its name, so it is cert
 looked at again right before the first write, and is never written while it has a signature.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

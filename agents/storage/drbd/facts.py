@@ -1,7 +1,5 @@
 """The values that `crm.workflows.protect.data` and the nodes exchange, and their rules. This module does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import re

@@ -1,7 +1,5 @@
 """Examines and repairs the ext4 of a volume (e2fsck(8), debugfs(8), and Linux's Documentation/filesystems/ext4)."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

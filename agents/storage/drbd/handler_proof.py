@@ -8,8 +8,6 @@ peer, and promotes it. DRBD first calls its handler, which only reads the CIB. T
 The resource has a configuration file of its own. So it inherits no handler of the user, such as one that reboots.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

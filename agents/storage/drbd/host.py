@@ -1,7 +1,5 @@
 """Finds out whether this node can have a volume, and what it offers for one. It changes no disk and no setting."""
 
-from __future__ import annotations
-
 import grp
 import json
 import os

@@ -4,8 +4,6 @@ Theory of operation. A job is a session of its own, whose processes hold the vol
 most, and a free lock without a result means that the job was killed. A new job ends the one before.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -12,8 +12,6 @@ A crash leaves no fingerprint, and a snapshot looks like a crash. Such a copy is
 Both nodes may judge at the same time. They reach the same result, because neither disk changes before the two connect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

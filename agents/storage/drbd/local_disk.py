@@ -4,8 +4,6 @@ A write to the volume also waits for the link and for the peer's disk, and a spa
 read from their own disk, and watch the writes that DRBD has sent to it. No pause of DRBD delays this probe.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import time

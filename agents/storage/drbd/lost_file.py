@@ -1,7 +1,5 @@
 """Saves a disk whose file was deleted, moved or replaced. Its loop device keeps the data until the node reboots."""
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

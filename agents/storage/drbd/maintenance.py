@@ -3,8 +3,6 @@
 Each function can be repeated after a power cut. None writes to the volume past DRBD and the file system's own tools.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import time

@@ -5,8 +5,6 @@ a backup, or a process with its own copy of the mount. The kernel holds it for i
 and NFS exports.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import signal

@@ -5,8 +5,6 @@ with a mapping of ids (mount_setattr(2), Linux 5.12). No file is changed, so tha
 The mapping only swaps ids, so each id on the volume stays usable.
 """
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

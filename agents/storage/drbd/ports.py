@@ -1,7 +1,5 @@
 """Tries the replication port before anything changes. A refused connection alone does not show a firewall."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

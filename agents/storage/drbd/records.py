@@ -1,7 +1,5 @@
 """What this node has made for each volume. A record is on the disk before the change that it announces."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """The texts that DRBD and systemd get for a volume. This module does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """The parameters and the OCF actions. A keeper that has died is replaced, and the service does not notice that."""
 
-from __future__ import annotations
-
 import shlex
 import signal
 import socket

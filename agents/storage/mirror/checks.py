@@ -1,7 +1,5 @@
 """The lasting conditions of mirrored folders. It reads no tree: the keeper reports the files that it cannot copy."""
 
-from __future__ import annotations
-
 import shutil
 
 from agents.checks.check import Check, Result, stamps

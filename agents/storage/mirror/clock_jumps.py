@@ -3,8 +3,6 @@
 The time in which no keeper ran counts as a jump, too. A node that boots cannot tell whether its clock is right.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

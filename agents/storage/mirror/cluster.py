@@ -1,7 +1,5 @@
 """Reads and writes what the copies of some folders tell each other. The record is kept like that of a database."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress

@@ -4,8 +4,6 @@ The kernel reports a write only afterwards. So the files that are open for writi
 then, and sampled. The first write to one of them then shows what it is.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

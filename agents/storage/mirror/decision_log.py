@@ -1,7 +1,5 @@
 """Puts into words what the keeper has based a decision on (sans-I/O). The lines go to its log."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from agents.common.formats.replication_record import ReplicationRecord

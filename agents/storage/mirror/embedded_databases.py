@@ -13,8 +13,6 @@ Its use gives it away, whatever its format:
 | lock | anything | do not matter. It is empty, has a process id, or is named like a lock |
 """
 
-from __future__ import annotations
-
 import os
 import re
 import time

@@ -3,8 +3,6 @@
 The source names the links that lead out of the configured paths. A spare checks that they lead somewhere there, too.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Lists the files that a spare cannot get, and says when to try them again (sans-I/O). All other files go on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Gets the files that the source offers in one round. A file that fails is noted, and the others go on."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

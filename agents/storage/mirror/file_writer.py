@@ -7,8 +7,6 @@ A version that the source has had goes to the bin, also under another name. Any 
 place if that fails.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ Files travel as those of the mirror do: with TLS, on its port. That port is free
 node that keeps the files listens, until the primary has connected.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import time

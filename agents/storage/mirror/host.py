@@ -3,8 +3,6 @@
 The keeper decides when each begins and ends. Seeded histories replace this class, with disks in memory.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

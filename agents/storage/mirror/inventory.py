@@ -1,7 +1,5 @@
 """Tells `crm protect` what a node has in some folders. Order and result are JSON on the standard streams."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -4,8 +4,6 @@ Each change gets the next number, its tick. A reader has reached a tick if it ha
 Events only say where to look. What a reader does follows from the file as it finds it.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import select

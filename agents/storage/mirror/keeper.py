@@ -4,8 +4,6 @@ Threads do all work on files, so changes flow while the cluster does not answer.
 another node is promoted. So a spare that has missed the last transfer can still get it.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

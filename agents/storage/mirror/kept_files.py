@@ -1,7 +1,5 @@
 """Finds, counts and discards what the shelves of this node keep. `restoring` puts it back."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 With it, a node tells a file that the source has deleted from one that the source has never seen.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sqlite3

@@ -4,8 +4,6 @@ On the source, a difference is the application's work, and goes into the ledger.
 the spare repairs, and which counts against a promotion.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections import deque

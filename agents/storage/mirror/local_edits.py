@@ -1,7 +1,5 @@
 """Finds out what has happened to files behind the ledger. `rules.judge` draws the conclusions."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping, Sequence

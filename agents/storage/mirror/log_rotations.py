@@ -4,8 +4,6 @@ Such a file is set aside first, like each that no source has seen. It goes to th
 the same log has all its content. That generation may arrive later, so the warning waits while the spare is repaired.
 """
 
-from __future__ import annotations
-
 import importlib
 import os
 import re

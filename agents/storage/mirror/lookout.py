@@ -4,8 +4,6 @@ The threads hear of each write, and go on with the rounds between source and spa
 have left in memory. It comes as often as a round would, because a peer that falls silent causes no event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from agents.keeper.alarms import Alarms

@@ -4,8 +4,6 @@ Each spare has a feed of its own. When the source fails, each can have files tha
 positions: one open log holds a position back while other files go on. So they are compared name by name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ beside a running keeper is a visitor, such as a backup that somebody looks into.
 written to it, or after `VISIT_S`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -3,8 +3,6 @@
 The keeper of another node asks for this through the API. Order and result are JSON on the standard streams.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Sequence

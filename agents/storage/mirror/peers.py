@@ -10,8 +10,6 @@ Only versions of the last source travel, and no edits. They keep their terms and
 be repeated. `merging` compares them.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Tells other programs of a node for which folders that node is the source."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

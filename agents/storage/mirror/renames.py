@@ -3,8 +3,6 @@
 The source holds the old name back until the new one has arrived. The spare finds a file that it can rename itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 

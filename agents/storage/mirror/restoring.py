@@ -9,8 +9,6 @@ The application owns the folders, and this code runs as root. So no link is foll
 before it gets its name.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

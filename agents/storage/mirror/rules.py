@@ -18,8 +18,6 @@ Nor does a spare serve while another present one has got further. It fetches wha
 difference. If it cannot, the other one serves, whatever the constraints prefer.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from bisect import bisect_right

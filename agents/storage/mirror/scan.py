@@ -4,8 +4,6 @@ The ledger keeps a sum of the marks of each folder's content. Only a folder with
 The rights of folders are not compared. The kernel reports each change of them, because a folder has only one name.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import os
 import re

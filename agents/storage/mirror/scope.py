@@ -1,7 +1,5 @@
 """Says which paths belong to a resource (sans-I/O). Both ends check every name that they receive against it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Recognises logs, locks, caches and temporary files by their names, and the logs that logrotate knows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Knows the application that uses the files: whether it runs here behind the cluster's back, and how to reload it."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import threading

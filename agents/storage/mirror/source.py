@@ -16,8 +16,6 @@ A file that is being written waits for a later round. A name is deleted or repla
 under its new name.
 """
 
-from __future__ import annotations
-
 import math
 import socket
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

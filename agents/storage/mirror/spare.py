@@ -1,7 +1,5 @@
 """Fetches the files of one source, until it is closed. `source` describes the rounds."""
 
-from __future__ import annotations
-
 import errno
 import math
 import ssl

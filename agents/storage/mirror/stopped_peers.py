@@ -1,7 +1,5 @@
 """Asks the nodes whose instance is stopped what has happened to their files (`offline_scan`)."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -14,8 +14,6 @@ The bin keeps a file for a day, and a mass deletion for a week. If room is short
 deletions last. The shelf is in the state folder, or else at the top of the file system. Only root can enter it.
 """
 
-from __future__ import annotations
-
 import calendar
 import errno
 import hashlib

@@ -4,8 +4,6 @@ The application owns the folders, and this code runs as root. So each folder is 
 addressed through that descriptor. Sockets, pipes and devices count as absent.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import grp

@@ -1,7 +1,5 @@
 """List all commands with their forms, for the console's buttons and the shell's previews."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Define the commands about maintenance, attributes, tickets and quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar, Final, Self

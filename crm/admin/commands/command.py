@@ -1,7 +1,5 @@
 """Define what every command has. Most commands only need `forms`, `named` and `run`."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields

@@ -3,8 +3,6 @@
 `TABLE` is the only place where clients differ in their care. docs/reference/costs.md shows it to users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, StrEnum

@@ -1,7 +1,5 @@
 """Define the commands that accept a finding of health, and take that back."""
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import dataclass

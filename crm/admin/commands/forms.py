@@ -6,8 +6,6 @@ its field is empty. A lower-case one, such as `[--promoted]`, is a switch for th
 has the value in `fixed`, or its default.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field

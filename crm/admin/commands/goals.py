@@ -1,7 +1,5 @@
 """Define the states that commands ask for. `crm.forecast.review.outcome` compares them with the cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Define the commands about resources."""
 
-from __future__ import annotations
-
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterator

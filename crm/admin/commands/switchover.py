@@ -1,7 +1,5 @@
 """Define the command that swaps the roles of a primary and a standby."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Final

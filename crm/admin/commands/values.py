@@ -1,7 +1,5 @@
 """Define the commands that change one value or one constraint."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, replace

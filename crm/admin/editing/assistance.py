@@ -1,7 +1,5 @@
 """Make edits that need several objects: a template for primitives, and a weak bond between resources."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from lxml import etree

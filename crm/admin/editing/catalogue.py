@@ -4,8 +4,6 @@ The checks, completion and `crm ra` use a `Catalogue`. `Installed` is the catalo
 to describe itself. If it does not, an `UnknownAgentError` says why.
 """
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 from agents.runner import catalog, metadata

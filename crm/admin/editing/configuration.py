@@ -16,8 +16,6 @@ refer to it, and a group or clone that would be empty. The caller gets the names
 Problems are collected and raised together. In that case nothing has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace

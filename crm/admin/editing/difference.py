@@ -1,7 +1,5 @@
 """Describe the difference between two configurations in the configure language."""
 
-from __future__ import annotations
-
 import difflib
 
 from lxml import etree

@@ -8,8 +8,6 @@ A text may have `******` in place of secrets. Each of these gets a fingerprint o
 author replaces or deletes that secret.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from collections.abc import Mapping, Sequence

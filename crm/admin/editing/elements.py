@@ -3,8 +3,6 @@
 These are plain functions on one tree. `crm.admin.editing.configuration` decides which of them to call.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from itertools import count
 from typing import Final

@@ -1,7 +1,5 @@
 """Add members to a group, or remove them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode

@@ -4,8 +4,6 @@ A comment in each constraint names its owner. `sweep` removes constraints that h
 because the policy engine evaluates their rules, and the status does not show them.
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 from typing import Final
@@ -23,7 +21,7 @@ def here() -> str:
     """Return the current user and host. With sudo, it is the user who called sudo."""
     try:
         user = os.environ.get("SUDO_USER") or getpass.getuser()
-    except (KeyError, OSError):  # The user id may have no name.
+    except KeyError, OSError:  # The user id may have no name.
         user = _NOBODY
     return f"{user} on {os.uname().nodename.partition('.')[0]}"
 

@@ -5,8 +5,6 @@ resource's id in their names. A value counts wherever its primitive gets it from
 a set with a rule that does not hold now. `crm.admin.editing.references` does the same job for constraints.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

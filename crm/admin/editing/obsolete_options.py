@@ -7,8 +7,6 @@ so crmsh and pcs would refuse every later change.
 out. A warning names each of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import replace

@@ -5,8 +5,6 @@ the group or clone. When that is deleted, its first member gets them. So no cons
 none gets lost while its resource exists.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

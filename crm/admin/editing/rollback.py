@@ -1,7 +1,5 @@
 """Put the configuration of one CIB into another, to preview a change or to return to an earlier version."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib import ownership, xml

@@ -1,7 +1,5 @@
 """Write the shell commands that make the same change as an edit, for a runbook or another cluster."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from typing import Final

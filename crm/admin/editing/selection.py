@@ -4,8 +4,6 @@ Other examples are `show web`, `show type:order`, `show related:web` and `show "
 unless `and` is between them. `obscure:GLOB` selects nothing: the values of matching attributes are printed as `******`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Read and set single values of a configuration by name, for `configure set`, `get_property` and `default-timeouts`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

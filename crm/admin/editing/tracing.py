@@ -3,8 +3,6 @@
 They set the parameter `trace_ra` of operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ Theory of operation. This is a three-way merge of trees. Elements correspond by 
 touch stays as it is now. What only the change touched returns to its earlier form. Anything else is a conflict.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Final
 

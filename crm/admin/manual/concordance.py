@@ -4,8 +4,6 @@ Stemming all words of the manual, and counting all pairs, takes far longer than 
 they are written, and only those that resemble a term are stemmed.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from functools import cached_property

@@ -4,8 +4,6 @@ The formula is BM25F: a rare term counts more than a common one, and repeating i
 most in the heading, then in the links that lead to the section, because both say what the section is about.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter, defaultdict

@@ -4,8 +4,6 @@ A section need not have all words, because a question has some that the manual l
 multiplies its score. docs/site/static/ranking.js does the same in the browser, and a test compares the two.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Callable

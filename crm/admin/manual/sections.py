@@ -1,7 +1,5 @@
 """Cuts a page of the manual into sections, and finds its links. A section ends at the next heading."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import Counter

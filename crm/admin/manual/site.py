@@ -1,7 +1,5 @@
 """Finds the manual's site, which install/site builds."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

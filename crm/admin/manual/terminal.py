@@ -1,7 +1,5 @@
 """Lays the manual's Markdown out for a terminal. No command is broken or cut, so each can be copied."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 docs/ is the only source. setup.py copies its pages into the wheel, and a checkout reads them where they are.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Turns text into terms. A term is the stem of a word, or the stems of two neighbours with a space between them."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from itertools import pairwise

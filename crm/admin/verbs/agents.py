@@ -1,7 +1,5 @@
 """List and describe the agents of this machine, without asking a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from functools import cache

@@ -1,7 +1,5 @@
 """Adds an alert that tells people about the health, from nothing but its address."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import chain, count

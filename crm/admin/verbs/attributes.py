@@ -8,8 +8,6 @@ existing pair is changed in place. A new one gets the place and id that Pacemake
 Agents set promotion scores in monitors, so this module does not load lxml.
 """
 
-from __future__ import annotations
-
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.pairs import Pairs, plain_set

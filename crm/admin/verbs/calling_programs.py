@@ -6,8 +6,6 @@ and a safeguard is lost. This module reads the programs, and never runs them. It
 and calls of other scripts. It cannot see a path that a program computes.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

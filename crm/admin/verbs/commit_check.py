@@ -4,8 +4,6 @@ Only the daemon knows the user's rights and `vigil.toml`. It checks the edit on 
 longer the one that was edited, a refusal says nothing about the user's request.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from agents.common.ipc import errors

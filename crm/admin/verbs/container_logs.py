@@ -1,7 +1,5 @@
 """Asks a node for the end of the log of each container of a Compose project."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 

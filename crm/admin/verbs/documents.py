@@ -8,8 +8,6 @@ it through the file that they have open. The disk space is allocated before anyt
 changes nothing.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from copy import deepcopy

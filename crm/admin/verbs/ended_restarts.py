@@ -4,8 +4,6 @@ Such a ban has ended by itself, so the resource runs again. But the constraint s
 change by `crm` removes it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Fail counts are attributes of a node that end with its restart, one for each operation.
 """
 
-from __future__ import annotations
-
 from crm.admin.verbs import attributes, values
 from crm.admin.verbs.nodes import name_of
 from crm.admin.verbs.problems import SEVERAL, VerbError, bad_request

@@ -3,8 +3,6 @@
 `crm protect` and the wizards all take them from here. A value that the user has set, also in `rsc_defaults`, stays.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 

@@ -10,8 +10,6 @@ again. A stopped resource has no stickiness, so a preference for its node replac
 preference ends in the same ways. The services that stop with the resource get one, too.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

@@ -1,7 +1,5 @@
 """Make links that log the user in to the web console."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Start and end the maintenance of the whole cluster, one resource or one node."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ During maintenance nothing is monitored. When it ends, the cluster repairs every
 check reports these resources before. It runs the monitor of each agent by hand and records nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

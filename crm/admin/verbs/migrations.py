@@ -1,7 +1,5 @@
 """Reads the progress and the failures of live migrations from the state of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ A node can only be removed if it certainly runs nothing. This is not so while it
 not confirmed to be off.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 

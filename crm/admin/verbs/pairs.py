@@ -8,8 +8,6 @@ People rely on the `SWITCHES` before they touch a service. Such a value under a 
 command for now neither reads nor changes it, and its own value does not end with a rule.
 """
 
-from __future__ import annotations
-
 from crm.admin.verbs.problems import SEVERAL, VerbError
 from crm.admin.verbs.target import query
 from crm.admin.verbs.xmltext import elements, quoted

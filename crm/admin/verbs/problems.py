@@ -4,8 +4,6 @@ Every refusal is an `ApiError`. Errors from the daemon are passed on unchanged. 
 Their codes are those of the API, or one of the codes below. The message is one sentence for people.
 """
 
-from __future__ import annotations
-
 import sys
 
 from agents.common.ipc import errors

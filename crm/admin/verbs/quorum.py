@@ -5,8 +5,6 @@ Theory of operation. The daemon reports the votes, the rules, and which nodes it
 decide about changes together, and the answer comes when a change is in force.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
@@ -95,7 +93,7 @@ def standing(answer: Mapping[str, Any]) -> tuple[Standing, dict[int, str]]:
     try:
         found = forecast.read_standing(answer["standing"])
         names = {int(node_id): str(name) for node_id, name in answer["names"].items()}
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         text = "the daemon of this node is of another version: it does not report the votes"
         raise VerbError(errors.UNKNOWN_METHOD, text, subject="quorum") from None
     detail = answer.get("evidence_detail") or {}

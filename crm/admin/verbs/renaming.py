@@ -9,8 +9,6 @@ The effective parameters of a device count, including those of a template. A cha
 own value, which takes precedence, so that other devices keep theirs.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterator, Mapping

@@ -11,8 +11,6 @@ something is broken. Secrets are hidden before they leave their node (`crm.admin
 before the logs, because a log may quote a password that only an earlier configuration has. Keys are never read.
 """
 
-from __future__ import annotations
-
 import base64
 import bz2
 import contextlib

@@ -5,8 +5,6 @@ hidden wherever its name stands before it. A long value is also hidden alone. Sh
 for that.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

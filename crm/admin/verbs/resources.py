@@ -1,7 +1,5 @@
 """Find out where resources run, with their histories, effective values and reasons, as the policy engine sees them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass

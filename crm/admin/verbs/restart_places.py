@@ -1,7 +1,5 @@
 """Finds the scores that stand in for stickiness during a restart. Another node may have an old release."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 

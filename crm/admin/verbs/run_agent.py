@@ -9,8 +9,6 @@ cluster knows to be active on another node (for a clone: on any node). `refuse_m
 cluster leaves alone, and only on the node where they run. It applies unless the user forces the action.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from dataclasses import replace
@@ -197,7 +195,7 @@ def _here(target: Target, state: ClusterState) -> Node | None:
     """Return this node's entry in the cluster state, or None if it cannot be found."""
     try:
         name = local_node(target)
-    except (ApiError, OSError):
+    except ApiError, OSError:
         return None
     return next((node for node in state.nodes if node.name == name), None)
 

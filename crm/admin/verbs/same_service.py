@@ -4,8 +4,6 @@ Only the claims of `agents.common.known_agents` can prove that two resources of 
 resource counts, too: its data are real, and it may run on another node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

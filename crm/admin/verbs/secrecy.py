@@ -8,8 +8,6 @@ missing on this machine, so the marks in the operation history count, too. The d
 that the resource takes parameters from: its template, its group or clone, and sets that it refers to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from copy import deepcopy

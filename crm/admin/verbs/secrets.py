@@ -5,8 +5,6 @@ inserts the value. A secret is written on all members before the CIB refers to i
 does.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from agents.common.ipc import errors

@@ -6,8 +6,6 @@ others made in the meantime stay. Objects that were changed on both sides are a 
 no such copy, and replaces the whole configuration.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from pathlib import Path
 from typing import TYPE_CHECKING, Final

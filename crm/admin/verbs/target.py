@@ -11,8 +11,6 @@ Changes that depend on the current configuration go through `edit`. It reads the
 applies the differences as one transaction. If others have changed the configuration in the meantime, it starts again.
 """
 
-from __future__ import annotations
-
 import os
 
 from agents.common.ipc import errors

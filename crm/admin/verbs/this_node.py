@@ -1,7 +1,5 @@
 """Read what the daemon has recorded about this machine: its name, and the folders with its agents."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace
@@ -18,7 +16,7 @@ def node_paths(run_dir: str | None = None) -> AgentPaths:
     try:
         resolved = json.loads((Path(folder) / "resolved.json").read_text(encoding="utf-8"))
         root = resolved["agents"]["ocf_root"]
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         # No daemon has run here, so the defaults apply.
         return paths
     return replace(paths, ocf_root=Path(str(root)))
@@ -29,7 +27,7 @@ def this_machine() -> str:
     folder = os.environ.get("VIGIL_RUN_DIR") or DEFAULT_RUN_DIR
     try:
         return str(json.loads((Path(folder) / "resolved.json").read_text(encoding="utf-8"))["node"]["name"])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return os.uname().nodename
 
 

@@ -3,8 +3,6 @@
 A revoked ticket is only an order to stop. The other site may get the ticket when the services have really stopped.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.policy.reasons.words import listed

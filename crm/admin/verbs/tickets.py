@@ -5,8 +5,6 @@ Theory of operation. A ticket's state is an element in the status section. Its a
 the ticket. Revoking may trigger the `loss-policy` of constraints. So put the ticket on standby first.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

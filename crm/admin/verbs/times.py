@@ -4,8 +4,6 @@
 month after 31 January is the last day of February. Only intervals and timeouts count each month as 30 days.
 """
 
-from __future__ import annotations
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Final
@@ -115,7 +113,7 @@ def past(text: str, now_s: float) -> float | None:
     for form in _DATES:
         try:
             return time.mktime(time.strptime(words, form))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             continue
     today = time.localtime(now_s)
     for form in _CLOCKS:

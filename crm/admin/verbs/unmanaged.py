@@ -4,8 +4,6 @@ A command that waits for a resource to stop checks this first, because otherwise
 makes the cluster forget a node checks what runs on there.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -11,8 +11,6 @@ meta-attributes do, as with Pacemaker's `crm_resource`. `exactly` turns all this
 Agents read and set their own utilization in monitors, so this module does not load lxml.
 """
 
-from __future__ import annotations
-
 from collections import namedtuple
 
 from crm.admin.verbs.pairs import Pairs, plain_set

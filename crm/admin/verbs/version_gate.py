@@ -5,8 +5,6 @@ Theory of operation. The daemon knows the release of each member, and remembers 
 the release is not known, the lack is not `certain`, and only worth a warning: a dead node must not hold up all repairs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final

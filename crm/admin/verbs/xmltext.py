@@ -4,8 +4,6 @@ Agents call these commands, so they do not load lxml or the CIB's own modules. T
 which expat reads (`elements`). A change is one small element (`element`). The daemon checks it like any other.
 """
 
-from __future__ import annotations
-
 from crm.admin.verbs.problems import bad_request
 
 TYPE_CHECKING = False

@@ -3,8 +3,6 @@
 Each is a cluster property with the id of the finding in its name. Earlier versions ignore it.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Final
 

@@ -10,8 +10,6 @@ and its last day. Removing the entry ends the certificate on every node at once.
 certificate is accepted. Expired entries are removed when another certificate is made.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines what `crm drill` keeps in the configuration: constraints while it runs, and notes on the spares."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -5,8 +5,6 @@ failure that is enough. From the second one on, the node also keeps the times of
 `#failure-times-RESOURCE#OPERATION_INTERVAL`: epoch seconds, oldest first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 They are lengths of time before the failure, because the clocks of the nodes may differ. Vigil 0.5 writes none.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from agents.types import Lapse

@@ -11,8 +11,6 @@ While the source still sends the resource, the resource counts as active at the 
 the source is lost meanwhile, the target is probed. The mark stays until the resource is found or the source is off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -3,8 +3,6 @@
 A member without a fault has no such attribute. `crm.health.node_health` writes it, and `crm.policy.unfit` acts on it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -6,8 +6,6 @@ history only if it is news. `crm.policy.reprobe_triggers` says when the cluster 
 Members of older versions take a look for an ordinary probe, and the two attributes for ordinary transient attributes.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 

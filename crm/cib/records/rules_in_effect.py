@@ -12,8 +12,6 @@ The access control lists must hold from the moment of a commit, and without a DC
 The node that gets a request checks this. Members cannot: older ones would apply what newer ones refuse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

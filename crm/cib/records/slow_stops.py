@@ -6,8 +6,6 @@ milliseconds. For remote nodes, this is the member that is connected to them. Th
 attribute. Readers compare it with today's timeout, so a longer timeout ends the warning.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.settings import Reader

@@ -5,8 +5,6 @@ The standby is permanent, because an update restarts daemons and machines. Its i
 administrator's: `crm node standby` writes `on` into the same pair, and so takes it over.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -75,7 +73,7 @@ def read(document: etree._Element) -> Update | None:
             problem=values.get("problem", ""),
             held=held(document),
         )
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
     return found if found.left else None
 

@@ -8,8 +8,6 @@ own values.
 record, so its upgrade interrupts nothing. A file that replaces the configuration does not remove it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

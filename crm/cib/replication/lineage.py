@@ -18,8 +18,6 @@ Changes by the cluster itself, such as the entry of a new node, do not count. Ot
 alone could get a higher rank than the others.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

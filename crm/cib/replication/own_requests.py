@@ -7,8 +7,6 @@ Marks are compared only within the present view. A view can have a lower sequenc
 could not save the number of that one.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Final
 

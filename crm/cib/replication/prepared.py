@@ -6,8 +6,6 @@ then only puts the result in its place. All members get the same bytes, whether 
 in place.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 
@@ -90,7 +88,7 @@ def try_change(document: bytes, payload: bytes, check: Check | None) -> Outcome 
     """
     try:
         copy, message = xml.parse(document), wire.decode(payload)
-    except (xml.CibSyntaxError, wire.CibMessageError):
+    except xml.CibSyntaxError, wire.CibMessageError:
         return None
     if not isinstance(message, Change) or not _has_usual_form(copy):
         return None

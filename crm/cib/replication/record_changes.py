@@ -3,8 +3,6 @@
 A record is state (`crm.cib.ownership`). It lives in the configuration only because that is durable on all members.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

@@ -33,8 +33,6 @@ The class has no I/O and no clock. It returns effects, which are carried out in 
 follows from `on_persisted`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace

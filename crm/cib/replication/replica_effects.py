@@ -1,7 +1,5 @@
 """The effects that `crm.cib.replication.replica.CibReplica` returns, and the view that it takes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from crm.cib import xml

@@ -4,8 +4,6 @@ A saved file tells where the services ran when it was saved. If it replaced the 
 there, and start them a second time. A client that really wants another status replaces `<status>` by itself.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -19,8 +19,6 @@ All functions block while the disk works, so the daemon calls them in a thread. 
 folder.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json
@@ -186,7 +184,7 @@ class CibStore:
             self._sign_import(path, reports)
         try:
             return _read(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
 
     def _sign_import(self, path: Path, reports: list[ReportItem]) -> None:
@@ -206,7 +204,7 @@ class CibStore:
                 data = xml.to_bytes(document)
                 _write_synced(_new(path), data)
                 _new(path).replace(path)
-        except (OSError, xml.CibSyntaxError):
+        except OSError, xml.CibSyntaxError:
             return
         # Record one change outside of any view, so that the import ranks higher than a configuration without changes.
         lineage = str(Lineage().recorded((0, 0), False))
@@ -225,7 +223,7 @@ class CibStore:
             signature = Signature.parse(_signature_path(current).read_text(encoding="utf-8"))
             if hashlib.sha256(waiting.read_bytes()).hexdigest() != signature.sha256:
                 return False
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         waiting.rename(current)
         flush(self.folder)
@@ -320,7 +318,7 @@ class CibStore:
         signature = _signature_path(current)
         try:
             serial = Signature.parse(signature.read_text(encoding="utf-8")).serial
-        except (OSError, ValueError):
+        except OSError, ValueError:
             # There is no document yet, or an import without a signature, which has no serial.
             return
         numbered = self.folder / f"cib-{serial}.xml"
@@ -355,7 +353,7 @@ class CibStore:
             try:
                 signature = Signature.parse(_signature_path(path).read_text(encoding="utf-8"))
                 found = signature.content or content_digest(path.read_bytes())
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 found = ""
             self._contents[serial] = found
         return found
@@ -369,7 +367,7 @@ class CibStore:
             try:
                 _, signature = _verified(path)
                 modified_s = path.stat().st_mtime
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
             entries.append(Entry(signature.serial, signature.version, signature.sha256, path, modified_s))
         entries.sort(key=lambda entry: -entry.serial)
@@ -381,7 +379,7 @@ class CibStore:
         for path in (self.folder / f"cib-{serial}.xml", self.folder / _NAME):
             try:
                 document, signature = _read(path)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
             if signature.serial == serial:
                 return document

@@ -11,8 +11,6 @@ Each message is one JSON object. `decode` raises `CibMessageError` for anything 
 version. The messaging layer authenticates the peers, so the checks protect from mistakes, not from attacks.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any, Final

@@ -4,8 +4,6 @@ Each function gets an element, and the findings to which it adds problems. It lo
 content, except for names that must be unique.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final, Protocol

@@ -5,8 +5,6 @@ control the node, and could fence another one in its place. So a change that add
 checked where a client requests the change, as in `crm.cib.validation.unsupported`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final

@@ -8,8 +8,6 @@ has such a resource can be loaded and changed, and members with different versio
 simulations are not checked, because the policy engine supports all of these parts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -10,8 +10,6 @@ The cluster cannot work with an error. It accepts warnings, such as a misspelt o
 name old syntax that `crm.cib.schema` upgrades. The status section and comments are not checked.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

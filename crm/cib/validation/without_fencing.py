@@ -5,8 +5,6 @@ fencing prevents that a resource is active twice. The tie-breaker is in vigil.to
 CIB. So the check is made where both are known: when the CIB is changed, by `crm cluster check`, and in the status.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """The fields for the probe port and the DNS name of a service."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.console.forms.model import Changes, Control, Field

@@ -1,7 +1,5 @@
 """Forms for the cluster and its nodes: properties, defaults, node attributes and fencing levels."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

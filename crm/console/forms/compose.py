@@ -1,7 +1,5 @@
 """The form for `crm protect --compose`."""
 
-from __future__ import annotations
-
 from agents.common.ipc.errors import ApiError
 from crm.admin.editing.configuration import Configuration
 from crm.console.forms import needs, volumes

@@ -1,7 +1,5 @@
 """Forms for constraints. Each is a sentence with gaps: "[web] [always runs] on the node of [address]"."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from copy import deepcopy
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ again from the present configuration. A field that the user has changed is a con
 is gone. All other fields are not written, so the changes of others stay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The forms for `crm protect --vm` and `crm protect --container`."""
 
-from __future__ import annotations
-
 import shlex
 
 from agents.common.ipc.errors import ApiError

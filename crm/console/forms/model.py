@@ -5,8 +5,6 @@ means "not set". The form's `write` gets only the fields that the user has chang
 That includes what no field can show, such as rules and comments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

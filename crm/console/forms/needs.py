@@ -1,7 +1,5 @@
 """The fields for what a service needs, in all forms of `crm protect`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.console.forms.model import Changes, Control, Field, Source, several

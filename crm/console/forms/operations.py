@@ -1,7 +1,5 @@
 """Fields for the operations of a resource: a row for each one that is configured, or that its agent has."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, replace
 from typing import Final

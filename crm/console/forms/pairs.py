@@ -3,8 +3,6 @@
 A field stands for the value that holds at all times. Values that depend on a rule stay as they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """The forms for `crm protect` and `crm unprotect`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from agents.common.ipc.errors import ApiError

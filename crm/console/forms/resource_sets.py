@@ -3,8 +3,6 @@
 The key of a set's fields is its id. Free sets have numbers, which no id can be.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

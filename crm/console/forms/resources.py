@@ -1,7 +1,5 @@
 """Forms for primitives, fence devices, groups and clones."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from copy import deepcopy

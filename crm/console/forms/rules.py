@@ -3,8 +3,6 @@
 The key of a row is the id of its condition. Free rows have numbers, which no id can be.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """The fields for `crm protect --data`, which the forms for units and for containers share."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Final
 

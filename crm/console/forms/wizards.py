@@ -1,7 +1,5 @@
 """A form for each wizard of the shell."""
 
-from __future__ import annotations
-
 from lxml.etree import _Element
 
 from agents.common import secrecy

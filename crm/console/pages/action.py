@@ -1,7 +1,5 @@
 """The pages of an action: its consequences before it runs, and its progress afterwards."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.admin.commands.costs import Client, Stance, sentences

@@ -1,7 +1,5 @@
 """The page Availability: the report of `crm availability` as a chart."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 

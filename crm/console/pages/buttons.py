@@ -1,7 +1,5 @@
 """Choose the buttons for a resource, a node or a ticket by its current state."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from urllib.parse import quote
 

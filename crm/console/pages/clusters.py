@@ -3,8 +3,6 @@
 The browser asks the console of each cluster for its headline, with the login that it has there.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """The page Configuration: all objects with links to their forms, the graph, and the text."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

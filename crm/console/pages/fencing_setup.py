@@ -1,7 +1,5 @@
 """The pages of `crm fencing setup`: the ways, the form of one way, and its plan. The work is a job like any other."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import shlex

@@ -1,7 +1,5 @@
 """The page about the files that the mirrored folders of a service keep: the list of `crm files list`."""
 
-from __future__ import annotations
-
 import shlex
 from typing import TYPE_CHECKING, Final
 

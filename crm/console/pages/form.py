@@ -1,7 +1,5 @@
 """The page with a form of `crm.console.forms`. Each form leads to the plan of its change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Builds the table of the overview: one row for each service, and below it the rows of its parts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The page History: what happened, from cause to effect, and who has changed the configuration."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

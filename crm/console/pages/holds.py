@@ -1,7 +1,5 @@
 """List the moves, bans and maintenance that are in effect, each with its end, its reason and the way to end it."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The page with the journal of a service's units on one node."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

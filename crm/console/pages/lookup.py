@@ -1,7 +1,5 @@
 """Find resources, nodes and tickets by name in the data of a page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from agents.common.ipc import errors

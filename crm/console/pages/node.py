@@ -1,7 +1,5 @@
 """The page about one node: its state, its findings, its machine, its resources, and its last events."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 

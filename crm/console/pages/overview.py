@@ -1,7 +1,5 @@
 """The overview page: whether the services run, and what the user should do."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from functools import lru_cache

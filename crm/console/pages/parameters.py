@@ -1,7 +1,5 @@
 """The parameters of a resource for its page: their descriptions and values."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

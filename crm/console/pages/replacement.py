@@ -4,8 +4,6 @@ The cluster cannot tell a new machine from one that has restarted. So there is o
 for the new. Each step's state comes from the status.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 

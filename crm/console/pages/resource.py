@@ -1,7 +1,5 @@
 """The page about one resource: why it runs on its node, why it failed, its events, and its settings."""
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The plan of a change of the configuration, and its commit. Every refusal returns the user's entries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The parts that the page of a whole service has before those of its resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The pages that lead from an empty cluster to a protected service: the guide, fencing, and the choice of an agent."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from aiohttp import web

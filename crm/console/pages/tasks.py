@@ -3,8 +3,6 @@
 Theory of operation. GET shows the plan. POST makes the plan anew, and begins only if it has not changed.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from typing import TYPE_CHECKING

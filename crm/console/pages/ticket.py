@@ -1,7 +1,5 @@
 """The page about one ticket: whether this site has it, and which resources need it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 

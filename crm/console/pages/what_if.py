@@ -1,7 +1,5 @@
 """The page What if: what every single fault would do to each service, now or with an uncommitted change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final

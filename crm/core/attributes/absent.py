@@ -7,8 +7,6 @@ again. Each member then removes the values that were set again, so nothing is lo
 that was restarted, or is known to be off, has lost its attributes, and the kept values are deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 

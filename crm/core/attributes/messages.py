@@ -5,8 +5,6 @@ The effect of a message on the status section depends only on the message and th
 So a member that has just joined, and does not know the delayed values, writes exactly what the others write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final

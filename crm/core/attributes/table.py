@@ -17,8 +17,6 @@ node.
 The class reads no clock, and it reads the document only through `current`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any

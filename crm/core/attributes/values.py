@@ -4,8 +4,6 @@ As with Pacemaker's tools, the word `value` stands for the attribute's current v
 not a number). Results stay between -INFINITY and INFINITY. Any other text is stored unchanged.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

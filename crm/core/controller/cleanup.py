@@ -24,8 +24,6 @@ failed resources are cleared there. Others can block the shutdown, too, for exam
 member keeps their history, and checks them by itself (`kept_on`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final

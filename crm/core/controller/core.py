@@ -13,8 +13,6 @@ delivered, the change is sent again in the next view, if it is still true. An or
 effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

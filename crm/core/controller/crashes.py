@@ -5,8 +5,6 @@ finishes no slow monitor, and each of its views ends the DC's transition. The no
 all other members count its restarts. With too many of them it gets no grace time, and is fenced at its next crash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -29,8 +29,6 @@ Other slow operations, such as a live migration, go on as they were planned
 (`crm.core.controller.transitions.running_actions`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final

@@ -9,8 +9,6 @@ Orders are sent in one message at a time. Actions that become ready while a mess
 next one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol

@@ -19,8 +19,6 @@ member. It rises when the last older member is gone. From then on, members that 
 they could misunderstand what the others write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 

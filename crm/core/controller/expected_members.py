@@ -7,8 +7,6 @@ nodes, and decides nothing until they are there or their time is over. A crm tha
 (`crm.core.controller.crashes`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, field
 

@@ -8,8 +8,6 @@ The rules are those that Pacemaker documents. A failed stop sets the count to IN
 `start-failure-is-fatal` is true. Other failures add one. Probes and cancelled operations never count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from lxml import etree

@@ -11,8 +11,6 @@ earlier incarnations, but no later one. So a node that returned after this momen
 fenced. Neither has one whose new crm has joined and gone. Before its crm joins, a new incarnation runs nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final

@@ -5,8 +5,6 @@ members do not hear of that. The remote node is asked to report again, but the D
 may never answer. So the member adds these resources to the history that it sends when it joins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 

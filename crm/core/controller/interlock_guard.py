@@ -15,8 +15,6 @@ member has lost the connection, its orders to the remote node end when the node 
 orders only from the member that is connected now.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Lets the policy engine know what the interlock knows, so that it plans no start that would be refused."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from lxml import etree

@@ -13,8 +13,6 @@ leaves after all facts have arrived. There is no agreement with it, and the next
 reliable CIB (`crm.core.controller.election`), the view waits for a member that has one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum

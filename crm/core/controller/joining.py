@@ -5,8 +5,6 @@ handles the member's own facts, its CIB and its history. `crm.core.controller.he
 nodes. Each view begins with `begin`. When `Joining.completed` returns an agreement, the member is synchronised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from crm.cib import xml

@@ -11,8 +11,6 @@ A node that was only cut off from its storage is not stored. It still runs and m
 fencing history knows that, and the next crm does not have it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from typing import Any
 

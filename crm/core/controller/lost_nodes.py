@@ -5,8 +5,6 @@ in the view if its own detector has found it. The time since the warning counts,
 may be a moment earlier. That time alone is not enough: a busy crm reads the warning late.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

@@ -10,8 +10,6 @@ may run resources. For the policy engine it must not stay "pending". Such a node
 resource would start anywhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 

@@ -14,8 +14,6 @@ another version.
   executor.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ members while they were away. The CIB of another partition may lack the last two
 node has joined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

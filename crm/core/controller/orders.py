@@ -18,8 +18,6 @@ Each message wakes the daemons of all members. So in a large transition, expecte
 ones. The first results of a transition never wait, so a failover takes no longer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final

@@ -8,8 +8,6 @@ before it was delivered, the parts that are still true wait for the next view: w
 confirmed fencing, and changes that a client waits for. An undelivered order is dropped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final

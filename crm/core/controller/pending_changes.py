@@ -12,8 +12,6 @@ document was chosen or a node has restarted, is sent again. A counting change (`
 client learns that the result is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from itertools import takewhile

@@ -3,8 +3,6 @@
 The controller has no clock, so it reads them as the DC's last decision did (`Reader.agreed`).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """Converts changes of the status section to records of the event log."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from crm.cib.history import MIGRATED

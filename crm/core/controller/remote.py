@@ -10,8 +10,6 @@ recorded one. Results that are new in it have ended unnoticed: an action may wai
 comparison finds them, whichever member was connected before, and however often the history is sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final

@@ -9,8 +9,6 @@ this CIB, so a running cluster ignores an outdated list. The policy engine treat
 not seen: it is fenced, unless its connection is configured again.
 """
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib.connections import DELETED

@@ -12,8 +12,6 @@ A maintenance can begin and end while a slow operation keeps the DC from decidin
 resources count as unwatched.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

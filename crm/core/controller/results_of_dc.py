@@ -1,7 +1,5 @@
 """Results that the DC writes itself, because no agent reports them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.history import TIMED_OUT, result_attributes

@@ -3,8 +3,6 @@
 Every member keeps it, because any member may be the next DC.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field

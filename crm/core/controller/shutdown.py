@@ -11,8 +11,6 @@ Unmanaged resources run on after a shutdown. If some nodes have not heard of the
 watchdog has reset this node, and start these resources. So the watchdog goes on in that case, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Protocol
 

@@ -12,8 +12,6 @@ that for a second copy only before it starts the resource. It never does that fo
 Any later result of the resource on that node replaces the finding.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The controller's settings, and the reports that it gets from the executor. These are plain values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Compares what has happened with what the DC's transition has planned. A surprise needs a new decision."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib.history import MIGRATED, is_pending, rc_of

@@ -8,8 +8,6 @@ A view is synchronised only after all members of its group have announced themse
 at work. If the view ends before the DC's message has arrived, each one records the lost nodes itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from lxml import etree

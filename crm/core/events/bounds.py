@@ -1,7 +1,5 @@
 """Limits the size of records, so that no event can fill memory or disk."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 MAX_ITEMS: Final = 50

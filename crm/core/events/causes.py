@@ -10,8 +10,6 @@ of causes has this order: the id first. Its length is limited, because a busy cl
 decision for all of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

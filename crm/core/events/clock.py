@@ -6,8 +6,6 @@ another, whatever their clocks say. If the clocks agree, the stamps are the real
 ahead comes from a wrong clock and is ignored, since it would spread to the whole cluster.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 STAMP_BYTES: Final = 8

@@ -3,8 +3,6 @@
 One answer of the cluster has a limited size, so this module asks repeatedly for older records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 

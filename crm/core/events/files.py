@@ -4,8 +4,6 @@ Theory of operation. A node keeps 100 MiB, and an incident concerns several node
 line is parsed only if it may match, and only the records to show are kept. Following a cause takes several passes.
 """
 
-from __future__ import annotations
-
 import heapq
 import json
 from collections.abc import Iterable, Iterator, Mapping

@@ -7,8 +7,6 @@ the consequences of these). Other causes of its consequences do not belong to it
 `matches` accepts. The records' `order` (`crm.core.events.clock`) sorts the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 

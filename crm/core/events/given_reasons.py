@@ -1,7 +1,5 @@
 """Finds the reasons that people have given for their changes (`crm --reason`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -8,8 +8,6 @@ Kinds are names of records or of groups of them (`GROUPS`). A record is about a 
 fields names it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

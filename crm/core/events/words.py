@@ -5,8 +5,6 @@ warning is worth knowing, everything else is normal operation. `DETAILS` are kin
 They are in the file, and shown on demand. An unknown kind, from a newer version, is shown with its fields.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -128,7 +126,7 @@ def sentence(record: Record) -> str:
     if say is not None:
         try:
             return say(record)
-        except (KeyError, TypeError, ValueError):  # the record is from another version, with other fields
+        except KeyError, TypeError, ValueError:  # the record is from another version, with other fields
             pass
     return fields(record)
 

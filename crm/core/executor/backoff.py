@@ -5,8 +5,6 @@ check that fails within `SOON_MS` of that is counted. A check that finds the res
 One start counts at most once.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

@@ -31,8 +31,6 @@ Fence devices are not probed by running an agent. They count as started if this 
 This class starts no processes, reads no clock, and does not know the cluster.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import deque
 from collections.abc import Container, Iterable

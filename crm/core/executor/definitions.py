@@ -7,8 +7,6 @@ definition cannot show that the resource has stopped. The executor then asks wit
 The new definition takes over when it starts or reloads the resource, or when its probe finds the resource running.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -8,8 +8,6 @@ result. Migrations have their own keys, because they also matter for other nodes
 An entry has digests of the parameters of its run. They show whether the definition has changed since then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ The service was last known to work at the beginning of the last run that passed.
 since its own beginning. The result goes into the failure's entry, so every member counts the outage from there.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from agents.types import ExecStatus, Lapse, OperationResult

@@ -11,8 +11,6 @@ of the monitor, and into a success of the stop. So an error of a monitor raises 
 that of `validate-all`, which these agents get before their stop counts, and that of the next start.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

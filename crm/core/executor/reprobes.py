@@ -4,8 +4,6 @@ A look that finds what the cluster expects leaves no trace. So the history keeps
 parameter that was changed in maintenance still causes a restart.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

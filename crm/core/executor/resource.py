@@ -1,7 +1,5 @@
 """The executor's state of one resource: its history, its queue of orders, and its recurring operations."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field

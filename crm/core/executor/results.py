@@ -5,8 +5,6 @@ which only the executor knows. A resource that never started here is not there, 
 started here may still run, so its stop fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final

@@ -5,8 +5,6 @@ are ignored, and a text with missing fields is not used. The resource is then un
 always safe. The text is only valid until the machine restarts. `statefiles` ensures that.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -101,7 +99,7 @@ def load(text: str) -> Saved | None:
             former=_read_order(data["former"]) if "former" in data else None,
             unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )
-    except (ValueError, KeyError, TypeError, AttributeError, AgentError):
+    except ValueError, KeyError, TypeError, AttributeError, AgentError:
         return None
 
 

@@ -10,8 +10,6 @@ If the folder is full or read-only, operations continue. A file that cannot be u
 never uses outdated state. It does not know such resources, and has them probed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import logging

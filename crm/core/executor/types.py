@@ -3,8 +3,6 @@
 All times are in milliseconds. `epoch` is the wall clock in seconds, and is only used in records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final

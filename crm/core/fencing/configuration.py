@@ -10,8 +10,6 @@ with its resource. The section `nodes` does not tell them apart: it lists a remo
 attribute, and not before.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

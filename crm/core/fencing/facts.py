@@ -2,8 +2,6 @@
 are monitored.
 """
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib.settings import Reader

@@ -11,8 +11,6 @@ The longest time is the time that the fencer would wait: the loss is noticed aft
 step of every round may use its whole time limit on each member. Ways that do not work take their time, too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

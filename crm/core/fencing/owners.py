@@ -13,8 +13,6 @@ only for the node that it certainly belongs to:
 Otherwise the device fences nobody, and this is reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The members share them, and they exist until the last of these members ends. A c
 priority. Registering is for testing a device, and for scripts that were written for Pacemaker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -5,8 +5,6 @@ fence each node (`crm.core.fencing.fence_methods`), and the findings. An error m
 that the cluster would wrongly treat it as fenced. A warning means a problem that appears only in some situations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final

@@ -26,8 +26,6 @@ connections to remote nodes. The two ends of a live migration may share a resour
 resources. If one is found in two places, it keeps each of them until that place becomes free.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 

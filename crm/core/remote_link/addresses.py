@@ -5,8 +5,6 @@ another machine by now. They must not use up the time for the others. So the nex
 last one, or as soon as one fails, and the first success ends all others (as in RFC 8305).
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections import deque

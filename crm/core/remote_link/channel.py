@@ -13,8 +13,6 @@ Limits apply to everything that a client can make a remote machine keep: connect
 the size of an object, and unsent objects.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -17,8 +17,6 @@ An order that a restart of vigil-remote has interrupted is not sent again, becau
 live migration, for example, would fail. The machine probes the resource, and the DC decides again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The effects of a connection to a remote machine (`crm.core.remote_link.connection`)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from agents.types import OperationResult

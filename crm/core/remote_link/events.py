@@ -1,7 +1,5 @@
 """The events of a connection to a remote machine (`crm.core.remote_link.connection`)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from enum import StrEnum

@@ -24,8 +24,6 @@ The remote machine sends:
     pong       the answer to `ping`; also a sign of life while a large object arrives, which either end may send
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields
 from typing import Any, Final

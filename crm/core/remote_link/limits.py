@@ -1,7 +1,5 @@
 """Limits for what the clients of a remote machine can make it keep."""
 
-from __future__ import annotations
-
 from typing import Final
 
 MAX_OBJECT_BYTES: Final = 64 * 1024 * 1024

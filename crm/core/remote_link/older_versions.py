@@ -5,8 +5,6 @@ Theory of operation. The objects are the same as in `channel`, and so are the li
 module. The server listens on a socket of this process, and `channel` passes the connections of its port on to it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets
@@ -82,7 +80,7 @@ class Stream:
         self.arrivals += 1
         try:
             frame = json.loads(data)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             frame = None
         if not isinstance(frame, dict):
             self._end("what came is no JSON object")
@@ -108,7 +106,7 @@ class Stream:
         while (data := await self._unsent.get()) is not None:
             try:
                 await self._write(data)
-            except (grpc.aio.AioRpcError, grpc.aio.UsageError, asyncio.InvalidStateError, grpc.aio.InternalError):
+            except grpc.aio.AioRpcError, grpc.aio.UsageError, asyncio.InvalidStateError, grpc.aio.InternalError:
                 self._end("the connection is broken")
                 return
 

@@ -10,8 +10,6 @@ remaining steps. The first step is longer than `PING_S`. So no step ends while t
 process wakes up only for its messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any, Final
 

@@ -13,8 +13,6 @@ The same rules apply to users behind the gateway. A certificate identifies them,
 have a session instead, signed with this cluster's key (`crm.daemon.auth.sessions`). A session can belong to root.
 """
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

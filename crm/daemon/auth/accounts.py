@@ -7,8 +7,6 @@ start, and logs in with a link. PAM's account check would not do either, because
 The look-ups may wait for a directory server, so call `standing` beside the event loop.
 """
 
-from __future__ import annotations
-
 import pwd
 from pathlib import Path
 from typing import Final
@@ -31,7 +29,7 @@ def standing(user: str, group: str, now_s: float) -> str:
     """Return a letter for each fact that holds for this account."""
     try:
         pwd.getpwnam(user)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return ""
     password, expires = _shadow_entry(user)
     if expires.isdecimal() and int(expires) * _DAY_S <= now_s:

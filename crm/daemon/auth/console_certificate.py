@@ -3,8 +3,6 @@
 A browser's exception is for one certificate. With a new one at each start, open pages would lose their console.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -34,7 +32,7 @@ def load(state_dir: Path) -> Kept | None:
     """Return the certificate; None if it is missing or damaged."""
     try:
         return Kept(**json.loads((state_dir / _FILE).read_bytes()))
-    except (OSError, TypeError, ValueError):
+    except OSError, TypeError, ValueError:
         return None
 
 

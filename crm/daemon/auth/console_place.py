@@ -3,8 +3,6 @@
 The address is in a file, because the console does not restart with the daemon.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from agents.common.linux.process_start import start_time

@@ -5,8 +5,6 @@ from standard input and returns the user. So PAM, whose modules may block or cra
 stay out of the daemon. A browser proves a certificate by signing a challenge; the key never leaves the browser.
 """
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import json
@@ -131,7 +129,7 @@ def _by_certificate(proof: Mapping[str, str]) -> dict[str, Any] | None:
         signature = encode_dss_signature(int.from_bytes(raw[:half], "big"), int.from_bytes(raw[half:], "big"))
         key.verify(signature, proof["challenge"].encode(), ec.ECDSA(hashes.SHA256()))
         names = own.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, InvalidSignature, x509.ExtensionNotFound):
+    except ValueError, InvalidSignature, x509.ExtensionNotFound:
         return None
     if not own.not_valid_before_utc <= datetime.datetime.now(datetime.UTC) <= own.not_valid_after_utc:
         return None
@@ -149,7 +147,7 @@ def _issued(own: Any, authority: Any) -> bool:
 
     try:
         own.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

@@ -10,8 +10,6 @@ remembers only the serial numbers of tokens that ended early: links that were us
 This module has no I/O and no clock.
 """
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass
 from enum import StrEnum

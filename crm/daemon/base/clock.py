@@ -4,8 +4,6 @@ Monotonic time comes from the event loop, so that everything in the daemon uses 
 such as the simulator's, then controls the whole daemon. `wall` can be replaced for the same reason.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

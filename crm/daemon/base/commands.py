@@ -7,8 +7,6 @@ the programs next to our commands: an environment's own `python3`, for example, 
 mounted `noexec`.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from pathlib import Path

@@ -6,8 +6,6 @@ shipped unit cannot have this line: a node with its own messaging would stop whe
 So vigild writes a drop-in at its start, or removes it. This module is part of vigild, which does without pathlib.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 

@@ -1,7 +1,5 @@
 """A condition that counts its waiters, so that an event without waiters costs nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Literal
 

@@ -6,8 +6,6 @@ upgrade); then this daemon listens again. An idle node has no such process. Comm
 several quick ends this daemon stops listening.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

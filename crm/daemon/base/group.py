@@ -8,8 +8,6 @@ The crm vouches for itself from its event loop, so messaging notices a loop that
 module tries to connect again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

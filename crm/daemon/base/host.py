@@ -5,8 +5,6 @@ Theory of operation. `Node` and its parts are the same everywhere. The simulator
 the same classes as the daemon. The files below STATE_DIR and RUN_DIR are real in both cases, so they are not here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -12,8 +12,6 @@ Details appear in the log only at level `debug`.
 its cause on another.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import deque

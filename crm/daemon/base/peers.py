@@ -5,8 +5,6 @@ Both are JSON with an id. A question fails when the view changes. The caller the
 own time is up. Handlers are those of the local API, so a client may use any node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -59,7 +57,7 @@ class Peers:
         try:
             message = json.loads(payload)
             number = int(message["id"])
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             _log.warning("node %d sent a message that is no question and no answer", sender)
             return
         if "method" in message:

@@ -3,8 +3,6 @@
 The files are in RUN_DIR, so they survive this process but not a reboot.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging
@@ -28,7 +26,7 @@ class SavedValues:
         """Return the values. A missing or damaged file has none."""
         try:
             loaded = json.loads(self.path.read_text(encoding="utf-8"))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return {}
         return loaded if isinstance(loaded, dict) else {}
 

@@ -1,7 +1,5 @@
 """Reads the settings of the crm daemon from `RUN_DIR/resolved.json`, which was checked when it was written."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The event loop keeps only weak references to tasks, and it reports a forgotten e
 (Python's manual, `asyncio.create_task`). So each part of a daemon starts its tasks here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar

@@ -3,8 +3,6 @@
 So large documents get a further attribute at their root without being parsed.
 """
 
-from __future__ import annotations
-
 from lxml import etree
 
 

@@ -3,8 +3,6 @@
 A change that fails is only logged. The DC asks for it again if it is still needed in the next view or decision.
 """
 
-from __future__ import annotations
-
 import logging
 from copy import deepcopy
 from typing import Final

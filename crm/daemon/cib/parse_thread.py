@@ -5,8 +5,6 @@ need it. lxml lets other threads run meanwhile. Several threads may read a tree,
 events from messaging change the CIB. So each of them first waits until no thread reads (`until_free`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final, TypeVar

@@ -8,8 +8,6 @@ A large change, and a large copy of another member, are prepared in a thread (`c
 event from messaging waits for that, so the order stays the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -7,8 +7,6 @@ polls.
 Attributes are written once for each round of the event loop. A change is acknowledged only after that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

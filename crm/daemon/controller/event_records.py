@@ -1,7 +1,5 @@
 """Writes the records for messaging's observations and for changes of the CIB into the journal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

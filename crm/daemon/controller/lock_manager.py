@@ -1,7 +1,5 @@
 """Asks this node's DLM what it waits for. Its resource counts as started even while all of its locks hang."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from agents.common.linux import dlm

@@ -5,8 +5,6 @@ once, since an upgrade starts a new one. The answers are kept on disk, because a
 release that it had.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator, Mapping

@@ -9,8 +9,6 @@ counts them: a resource's own `priority`, or else the one that it inherits.
 Messaging gets the number whenever it changes.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 

@@ -11,8 +11,6 @@ Only OCF agents are asked. Init scripts and units have no parameters, and a chan
 whatever its parameters are.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

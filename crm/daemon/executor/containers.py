@@ -9,8 +9,6 @@ issue certificates: a remote machine asks the member that ordered the start. A `
 as it is; its program has to start `vigil-remote` in the end.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import replace

@@ -8,8 +8,6 @@ the core. Reports go to the controller unchanged.
 same time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping

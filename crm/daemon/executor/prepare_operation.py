@@ -8,8 +8,6 @@ another timeout, and a number of attempts within that timeout: devices that allo
 because of another session.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

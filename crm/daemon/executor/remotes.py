@@ -9,8 +9,6 @@ with the remote node's id. A connected machine also gets the outline of the reso
 answers for its tools. The modules for TLS are loaded only when a connection is needed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

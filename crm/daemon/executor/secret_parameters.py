@@ -9,8 +9,6 @@ A stop continues without a secret that cannot be read, as in Pacemaker: most age
 failed stop gets the node fenced.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import logging

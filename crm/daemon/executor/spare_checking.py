@@ -6,8 +6,6 @@ That costs as much as a decision. So the loss of another member alone does not o
 Neither does a new round if the CIB is the same, so an idle member starts no worker.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Keeps the names of the remote machines in use on the disk (`crm.core.controller.remotes_in_use`)."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

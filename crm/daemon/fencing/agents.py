@@ -6,8 +6,6 @@ an agent counts as one with the usual actions. So a device that only cuts a node
 order to reboot it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection

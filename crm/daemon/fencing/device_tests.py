@@ -6,8 +6,6 @@ many devices permit only one session. Different devices are tested at the same t
 time counts as failed, unless enough others have succeeded.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final

@@ -10,8 +10,6 @@ A node that starts with wrong keys or a wrong list of nodes finds itself alone, 
 dead. It can detect this: it receives frames that it has to reject.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Theory of operation. The fencer asks for the members and for messaging's knowled
 its requests. Tests use a host of their own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any, Protocol

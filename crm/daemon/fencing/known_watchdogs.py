@@ -9,8 +9,6 @@ All entries are deleted while this node does not rely on watchdogs, because noth
 entry is always safe: the cluster waits for a person.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -8,8 +8,6 @@ Each question and each answer goes to all members. Each member stores the answer
 the node in question is cut off.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

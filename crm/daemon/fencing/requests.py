@@ -10,8 +10,6 @@ for that member. If the target was just fenced and has not returned since, that 
 handle its own fencing while another member can.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -9,8 +9,6 @@ Values that are `lrm://` are secrets, which each node has in files and the CIB d
 agent inserts them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -10,8 +10,6 @@ cut off from its storage, or the device does not work. This is recorded, and the
 cluster, or its watchdog resets it (`fencing-reaction`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -16,8 +16,6 @@ If both sides may have quorum or ignore it, the same holds after each unfencing 
 gets its storage first, and cuts the other one off afterwards. So they cannot both end up with the storage.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable

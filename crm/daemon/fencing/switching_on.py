@@ -10,8 +10,6 @@ Absent members may have been asked to keep the node off. So an `on` is only repe
 are present that saw the `off`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from dataclasses import replace

@@ -19,8 +19,6 @@ again when a client has replaced the configuration. Its own decisions do not wai
 (`crm.daemon.scheduler.requests`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection

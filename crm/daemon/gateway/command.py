@@ -8,8 +8,6 @@ TLS accepts certificates of the cluster's authority, and the daemon then accepts
 cluster's key is replaced, the next connection gets a certificate of the new key.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import logging

@@ -1,7 +1,5 @@
 """Converts the cluster's own values to the messages of cluster.proto."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ name. If the user disconnects, the connection ends, and its requests with it. Ve
 wait for answers, so a limited number of threads runs them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -1,7 +1,5 @@
 """Finds the user of a call by the verified TLS certificate, and connects to this node's daemon in that user's name."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ through `Peers`, so that every node gives the same answer. If the view changes m
 its time is up. `register` has the table of all methods but those of `crm.workflows.steps.table`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """API methods that set and read node attributes, both transient and permanent."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import partial

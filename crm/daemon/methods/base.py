@@ -1,7 +1,5 @@
 """Base of the API methods: finds nodes by name, asks the DC, publishes changes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -7,8 +7,6 @@ change arrives, the member asks the leader of the earlier one whether that still
 not answer, so nothing has to be cleaned up after it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Iterator

@@ -1,7 +1,5 @@
 """API methods for the CIB: queries, changes, and the earlier versions on this node's disk."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import Any, Final

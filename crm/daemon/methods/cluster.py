@@ -1,7 +1,5 @@
 """API methods for the whole cluster: status, events, waiting until it is idle, leaving it."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 
@@ -62,7 +60,7 @@ class ClusterMethods(NodeMethods):
         try:
             async with asyncio.timeout(1):
                 answer: dict[str, Any] = await node.peers.call(node.controller.dc or 0, "describe", {})
-        except (ApiError, TimeoutError):
+        except ApiError, TimeoutError:
             return None
         return answer
 

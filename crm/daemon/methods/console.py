@@ -1,7 +1,5 @@
 """API methods for logins of the web console: one-time links, sessions, and ending them at all members."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -4,8 +4,6 @@ The node that gets the request leads through them. It goes on if the client disc
 running outside the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from contextlib import AsyncExitStack, suppress

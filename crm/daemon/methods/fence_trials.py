@@ -9,8 +9,6 @@ switches the device on again. It remembers the result until it restarts, which i
 A trial goes on if its client disconnects, so that no machine is left off.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

@@ -6,8 +6,6 @@ lost, the next DC gets the request; the fencer makes sure that the node is still
 member asks a device, as for all operations of devices.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

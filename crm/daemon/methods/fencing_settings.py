@@ -11,8 +11,6 @@ The file comes last, because a node does not start with a watchdog that its driv
 `messaging.daemon.settings_change.check_equipment` says why members may differ meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any, Final

@@ -4,8 +4,6 @@ These files are the application's data. So even their list needs the right to ch
 (`crm.daemon.auth.access`). The folders come from the CIB, never from the client.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

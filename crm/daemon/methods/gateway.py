@@ -1,7 +1,5 @@
 """Gives the gateway of the network API its address and a certificate."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Answers the keepers of databases and folders: with their view of the cluster, and when that view is outdated."""
 
-from __future__ import annotations
-
 import asyncio
 import zlib
 from contextlib import suppress

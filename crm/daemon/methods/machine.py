@@ -3,8 +3,6 @@
 The console asks at each update of a page. So these are no node steps, which would start Python each time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Base class of API methods that change every member. It asks all members, and replaces vigil.toml."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterable

@@ -1,7 +1,5 @@
 """API methods for keys and the network: rotating the key, testing the links."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from crm.api.server import Call

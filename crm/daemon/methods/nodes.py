@@ -18,8 +18,6 @@ the change, because an absent one would return with the old nodes in its file. W
 that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The members decide together, in messaging. These methods start the decision and wait for its result.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

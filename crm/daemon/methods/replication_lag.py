@@ -1,7 +1,5 @@
 """API method that measures the delay of a standby at once, so that a command need not rely on the last monitor."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

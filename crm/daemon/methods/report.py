@@ -5,8 +5,6 @@ can take a minute, and the daemon must not wait. The archive travels as a messag
 it: logs say more than the access control lists of the CIB permit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

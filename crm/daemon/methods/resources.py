@@ -1,7 +1,5 @@
 """API methods that clear the history of resources, and that declare resources failed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -9,8 +9,6 @@ between the nodes, like the whole CIB. Each member passes a new value on to its 
 (`crm.daemon.executor.remotes`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any, Final
@@ -43,7 +41,7 @@ class SecretMethods(NodeMethods):
         file = _file(call.need_text("resource"), call.need_text("name"))
         try:
             value, sign = await asyncio.to_thread(_read, file)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             raise ApiError(errors.NOT_FOUND, f"this node has no secret value for it ({file})") from None
         except OSError as error:
             raise ApiError(errors.FAILED, f"this node cannot read {file}: {error.strerror}") from None
@@ -82,7 +80,7 @@ class SecretMethods(NodeMethods):
                 async with asyncio.timeout(PEER_S):
                     for secret in secrets:
                         await node.peers.call(number, "secret.put", secret)
-            except (ApiError, TimeoutError):
+            except ApiError, TimeoutError:
                 missing.add(name)
         return sorted(missing - {node.settings.node_name})
 

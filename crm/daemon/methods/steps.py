@@ -5,8 +5,6 @@ the program. A change goes on if its client disconnects, or if its answer is lat
 without its file. The changes of one program run in the order of their arrival, so an undo never overtakes its step.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -120,5 +118,5 @@ async def run_step(step: Step, job: Values, run_dir: Path | None = None) -> Valu
         raise ApiError(errors.FAILED, said or f"the step {step.name} did not end")
     try:
         return dict(json.loads(ended.stdout))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise ApiError(errors.FAILED, f"the answer of the step {step.name} is no JSON object") from None

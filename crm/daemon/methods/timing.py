@@ -15,8 +15,6 @@ heard every other one over the new links. If not, all return to the old ones. If
 be repeated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -15,8 +15,6 @@ node keeps its resources running and makes no decisions. An error in a core is a
 ends at once, because its state may be wrong. The supervisor starts a new one, which joins with reliable data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

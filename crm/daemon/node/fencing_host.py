@@ -1,7 +1,5 @@
 """Gives the fencer its node: implements `crm.daemon.fencing.host.FencingHost`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 

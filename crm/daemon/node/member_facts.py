@@ -5,8 +5,6 @@ facts with the members that lack them, so a calm cluster sends nothing. It also 
 so that a repair shows everywhere at once. The facts of a member are forgotten when it leaves.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Builds the answer of `status`: the cluster as this node sees it, in JSON values only."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Any

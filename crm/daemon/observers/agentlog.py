@@ -6,8 +6,6 @@ recorded once an hour: an agent that complains every ten seconds must not push e
 information counts as a detail among the events. It still goes to the log, where people look for it.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Mapping

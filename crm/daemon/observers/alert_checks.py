@@ -3,8 +3,6 @@
 The failures are a private node attribute. So each member's status has them, and they cause no decision.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

@@ -9,8 +9,6 @@ Agents run as a user of their own (`crm.daemon.observers.alertuser`). They get a
 PYTHON* variables) with the cluster's tools in their PATH. Their output is kept only for the record of a failure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

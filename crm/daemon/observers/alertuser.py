@@ -9,8 +9,6 @@ was meant to run without root's rights never runs with them.
 to copy its own process, which blocks it for longer the larger it is.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import pwd

@@ -5,8 +5,6 @@ that is slow or fails loses records and reports their number. `events.query` ask
 records and sorts them into one order (`crm.core.events`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any, Final
@@ -194,7 +192,7 @@ class Observers:
                 answer = await self.node.peers.call(number, "events", params)
             records: list[Record] = answer["events"]
             return records
-        except (ApiError, TimeoutError, KeyError, TypeError):
+        except ApiError, TimeoutError, KeyError, TypeError:
             missing.add(self.node.name_of(number))
             return []
 

@@ -5,8 +5,6 @@ in which the record of the others differs. `crm.health.availability.fetch_times`
 `crm.daemon.observers.availability_exchange` from whom.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence

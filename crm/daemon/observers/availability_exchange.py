@@ -6,8 +6,6 @@ record that it has collected recently enough. One that gets no such record colle
 disk fails, and with a DC of 0.5.0. A report always collects.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

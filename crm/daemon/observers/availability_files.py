@@ -4,8 +4,6 @@ Theory of operation. New pieces go to one small file, which is replaced after ea
 to the files of their days. A crash in between leaves them in both places, which a merge does not mind.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence

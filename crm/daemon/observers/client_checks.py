@@ -3,8 +3,6 @@
 The URLs that have once answered are saved. Otherwise a reboot of this node would end the finding about a dead service.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

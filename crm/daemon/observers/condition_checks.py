@@ -6,8 +6,6 @@ run in threads that nobody joins, because a dead server can block them for ever.
 attempt hangs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

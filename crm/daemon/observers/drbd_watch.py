@@ -5,8 +5,6 @@ This observer adds the state as a public attribute, and the amount out of sync a
 both stay the same, and it sleeps on a node without DRBD. If DRBD does not answer, it withdraws the attributes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shlex

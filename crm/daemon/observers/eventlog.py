@@ -11,8 +11,6 @@ A thread also does the reading, from the newest record backwards. It checks the 
 line.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

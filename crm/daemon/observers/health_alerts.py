@@ -9,8 +9,6 @@ If the DC cannot deliver a message, the other members try. If none can, the mess
 Without a recipient for such messages, nothing here runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -11,8 +11,6 @@ Everyone who reaches the port may connect, so everything has a limit: the number
 and the time to send it and to read the answer. Requests that arrive while one is being answered get the same answer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -330,7 +328,7 @@ def _quorate(view: Any) -> float:
 def _pid(path: Path) -> int:
     try:
         return int(path.read_text(encoding="ascii").split()[0])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return 0
 
 
@@ -405,7 +403,7 @@ class Server:
                 await writer.drain()
                 writer.close()
                 await writer.wait_closed()
-        except (OSError, TimeoutError, asyncio.IncompleteReadError):
+        except OSError, TimeoutError, asyncio.IncompleteReadError:
             pass  # the client has disconnected or is too slow
         finally:
             writer.transport.abort()

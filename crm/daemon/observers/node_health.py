@@ -7,8 +7,6 @@ While all is calm, the pulses come at the daemon's ticks, and take along what wo
 a question of another member or a new configuration brings a pulse in each second.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterable, Mapping

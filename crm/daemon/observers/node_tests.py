@@ -4,8 +4,6 @@ Theory of operation. Each probe has a thread of its own, which begins before any
 no other probe, and a machine that cannot start a thread can still say so.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -3,8 +3,6 @@
 It sends nothing while the attribute is right. After each join it looks again, because an earlier crm may have left one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

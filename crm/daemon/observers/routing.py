@@ -4,8 +4,6 @@ Theory of operation. The kernel announces each change of a link, an address or a
 valid until there is such news, and for `VALID_S` at most. The news wake nobody, so a router's changes cost nothing.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

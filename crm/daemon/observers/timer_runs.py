@@ -6,8 +6,6 @@ starts a timer, which covers a move right after a run, and the time in which it 
 on each node, and is left out. A member with Vigil 0.5 does not answer, and keeps its own times.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ A start that finds no peer stays unjudged, and the peer judges it at its own sta
 node doubts its copy as soon as it follows that peer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ get this record, although the window suppresses all other alerts.
 Before an administrator ends maintenance, `crm` asks all members for the same check (`maintenance.check`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

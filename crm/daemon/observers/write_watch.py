@@ -5,8 +5,6 @@ the spares, too, and is thus ready when a unit arrives. Before units are checked
 answers how well it has observed. One that has ended is started again then.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -4,8 +4,6 @@ crm cluster certificate --remote NAME      on a member; explains what to do with
 vigil-remote                               on the remote machine, started by its service manager
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

@@ -13,8 +13,6 @@ while connections move.
 A machine that shuts down first asks the cluster to move its resources away, as a member does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

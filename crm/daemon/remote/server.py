@@ -1,7 +1,5 @@
 """Runs a remote machine with its port for members and its socket for local tools."""
 
-from __future__ import annotations
-
 import logging
 import os
 from pathlib import Path

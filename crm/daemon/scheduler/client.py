@@ -6,8 +6,6 @@ the next question starts another worker. A worker that is not needed ends some t
 process can be started, the daemon computes the decision itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -10,8 +10,6 @@ Reading the next version takes the histories out of the previous tree. So there 
 keeps a tree.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib import xml

@@ -7,8 +7,6 @@ group. So the worker parses the graph and sends its values as tuples, which `mar
 `marshal` needs.
 """
 
-from __future__ import annotations
-
 import marshal
 import struct
 from collections.abc import Awaitable, Callable

@@ -13,8 +13,6 @@ The whole CIB is always scheduled for components with a clone, and for clusters 
 tickets, placement by capacity, tags or patterns in constraints, unfencing or shutdown locks.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from copy import deepcopy

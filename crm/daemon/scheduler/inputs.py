@@ -9,8 +9,6 @@ no file. Inputs with warnings or errors are left out at twice that limit. A lost
 not synced.
 """
 
-from __future__ import annotations
-
 import asyncio
 import bz2
 import contextlib

@@ -5,8 +5,6 @@ before it is lost. Only the member that would follow it then starts a worker, so
 nothing. If that time is too short for a start, or messaging reports no late members, that member keeps its worker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

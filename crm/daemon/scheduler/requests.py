@@ -1,7 +1,5 @@
 """Prepares the DC's questions to the policy worker, and stores the input of each decision that the worker has made."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

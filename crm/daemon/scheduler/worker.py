@@ -13,8 +13,6 @@ the modules in `SHARED`. Only the worker imports the engine. A fresh process (`p
 replaces a worker that was killed or takes longer than `DECISION_LIMIT_S`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import importlib
@@ -117,7 +115,7 @@ def run(channel: socket.socket) -> NoReturn:
             standing.settle()
             gc.collect()
             release_free_memory()
-    except (BrokenPipeError, ConnectionResetError):
+    except BrokenPipeError, ConnectionResetError:
         pass
     os._exit(0)
 

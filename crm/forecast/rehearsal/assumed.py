@@ -1,7 +1,5 @@
 """Add assumptions to a configuration that has no running cluster yet, so that it can be rehearsed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

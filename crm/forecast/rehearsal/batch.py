@@ -12,8 +12,6 @@ only if one of these holds. Its other faults are played alone.
   the new node of a region that moves. That does not change the outcome if the region can only move as a whole.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy

@@ -5,8 +5,6 @@ split, each side decides for itself. If one side may fence, its result counts. I
 both results count (`Stage.rival`). If none may, the services that either side keeps are still up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """List the possible faults: of one node, one resource, the tie-breaker, or the network between any two halves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import combinations

@@ -4,8 +4,6 @@ The other nodes are assumed to pass their probes. A service that stays on the no
 there, or if it is a program and the disks are gone.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Collect the data for a rehearsal. The shell, the console and the simulator all begin here."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Passes the effect of a fault on to the services that need the affected one. They run on, but serve nobody."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from crm.forecast.rehearsal.outcome import GOES_ON, HARMLESS, ORDER, Effect, Outcome

@@ -1,7 +1,5 @@
 """Compare the services before and after a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum

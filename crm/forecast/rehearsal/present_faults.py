@@ -1,7 +1,5 @@
 """Find what is wrong before any fault. A rehearsal gives no all-clear while there is something."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from crm.forecast.rehearsal.fault_simulation import Stage

@@ -4,8 +4,6 @@ The search for the constraints that leave a resource no node places the whole cl
 are explained in small groups, each on the part of the CIB that decides about it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 

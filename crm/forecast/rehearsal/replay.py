@@ -11,8 +11,6 @@ field, and no version records a decision of which it uses nothing. If the DC's c
 lacks, the result is unknown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Simulate every single fault, or every pair, on all processors."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor

@@ -3,8 +3,6 @@
 This wraps `messaging.quorum.forecast` for names of nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ One wrong word keeps all addresses of ocf:vigil:Addresses down. And ocf:vigil:No
 without that address it tells the scripts on the master that they are on a backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from lxml import etree

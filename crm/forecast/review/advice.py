@@ -1,7 +1,5 @@
 """Define advice about a valid configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Make the change of a command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final, TypeVar
 

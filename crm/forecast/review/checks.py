@@ -8,8 +8,6 @@ cannot be listed here are not checked.
 `crm.forecast.review.problems` lists these checks with all others.
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 import time

@@ -5,8 +5,6 @@ several nodes have mounted its file system. `exclusive` looks for the opposite: 
 may not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import combinations
 from typing import Final

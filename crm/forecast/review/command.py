@@ -6,8 +6,6 @@ never gets the cluster itself, so a review cannot write. It raises the errors th
 Decisions take long in a large cluster. So a review computes each part when a client first asks for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass

@@ -11,8 +11,6 @@ Theory of operation. Each rule looks for one valid setting that causes no troubl
 The rules only read the document, so that every commit can run them quickly.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

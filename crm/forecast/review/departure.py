@@ -4,8 +4,6 @@ Theory of operation. The nodes take their votes along. If the others then lack q
 unless their watchdogs reset them. Nobody waits for services to start elsewhere, so the plan loses quorum at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING

@@ -14,8 +14,6 @@ Every change of the configuration is checked here. So networkx, whose import tak
 to name a loop, or if a constraint keeps resources apart.
 """
 
-from __future__ import annotations
-
 import graphlib
 import itertools
 from collections.abc import Iterable, Iterator

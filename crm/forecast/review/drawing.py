@@ -5,8 +5,6 @@ have solid lines, others dashed ones. The SVG has all boxes in one column and th
 crosses a name.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from html import escape

@@ -1,7 +1,5 @@
 """Find an edit that removes all resources, because it is usually a failed export that has left an empty file."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.admin.editing.grammar import show

@@ -3,8 +3,6 @@
 These are file systems, volume groups, pools, arrays, addresses and virtual machines.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@
 - more instances of a clone than the cluster runs
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Iterator

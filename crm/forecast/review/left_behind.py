@@ -1,7 +1,5 @@
 """Names the written data that a planned move would leave on the present node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Find resources that need DLM. DLM takes its members from corosync, and cannot use Vigil's own messaging."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Find addresses that nothing keeps with a service. Clients get no answer when the two run on different nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from lxml import etree

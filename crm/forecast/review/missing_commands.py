@@ -1,7 +1,5 @@
 """Find resources and alerts whose programs look for the cluster's commands where this node does not have Vigil's."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from lxml import etree

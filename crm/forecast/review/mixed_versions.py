@@ -7,8 +7,6 @@ adds: a feature, a new value of one, or a further node for one. So the way back,
 The cluster is asked only if a feature of `crm.config.releases` is concerned, and the engine only if a node lacks it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import cached_property

@@ -2,8 +2,6 @@
 is idle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 from typing import Final

@@ -4,8 +4,6 @@ A service that the cluster leaves alone, as in maintenance, does not move. It ru
 dies with the node's power, and starts nowhere else.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from copy import deepcopy

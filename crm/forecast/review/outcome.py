@@ -7,8 +7,6 @@ and neither is one that the change has nothing to do with. The status says what 
 Agents elect a primary, or set an attribute, while the cluster is idle. A service that may wait for that gets more time.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy

@@ -13,8 +13,6 @@ Theory of operation. These settings are no errors, and no edit is refused becaus
 after it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from copy import deepcopy

@@ -9,8 +9,6 @@ briefly or permanently. Fence devices are not among them: a device serves no cli
 it runs. `crm.admin.verbs.fence.fence_reach` knows when an edit costs fencing.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy

@@ -5,8 +5,6 @@ each stop on a lost node blocked while there is no quorum. These services end al
 An unmanaged service also ends with its guest, if that stops, restarts, or moves without a live migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from crm.forecast.review.unmonitored import ENDS_A_GUEST

@@ -3,8 +3,6 @@
 The lines have the format of `crm_simulate`'s summary. Below them is the number of recurring monitors that begin or end.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ The checks run agents and the policy engine. Each imports its modules itself, so
 that it needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ instance is the right one. Data is lost or cannot be written in three cases: no 
 notifications about promotion, or the resource that uses the data runs on another node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ Such a resource can run on two nodes. `agents.runner.systemd.triggers` explains 
 alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Final
 

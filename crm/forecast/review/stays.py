@@ -4,8 +4,6 @@ Its constraint would wait unseen, and move the service at some later moment. The
 refuses a command. So there is none while anything that is connected with the service starts, stops or moves.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

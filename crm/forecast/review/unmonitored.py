@@ -4,8 +4,6 @@ No action of a plan shows this, because the cluster does nothing to such a servi
 ends. It dies if its guest stops, restarts, or moves without a live migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Final
 

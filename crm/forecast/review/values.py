@@ -1,7 +1,5 @@
 """Short forms of `crm.cib.settings` for the checks of a review."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib.nvpairs import META

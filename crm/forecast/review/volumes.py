@@ -3,8 +3,6 @@
 Only `crm protect` and `crm unprotect` move data. After any other edit, they are still on the volume alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 

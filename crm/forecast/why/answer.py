@@ -5,8 +5,6 @@ commands help. States that only a person can end come before both, such as a los
 engine's decision assumes that fencing succeeds.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -9,8 +9,6 @@ orderings, or for limits of capacity, quorum or fencing. None deletes a value th
 that DRBD has set. A move to a node is no candidate if a rule or the node's health gives that node a negative score.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

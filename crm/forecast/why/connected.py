@@ -5,8 +5,6 @@ part would be as large as the cluster. So only the largest users of each node's 
 node's capacity is reduced by what they use.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Final
 

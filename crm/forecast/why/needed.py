@@ -2,8 +2,6 @@
 orderings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Says what a service needs, what of that is missing, and who needs the service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from crm.health.remedy import Step

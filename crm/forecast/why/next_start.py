@@ -5,8 +5,6 @@ Theory of operation. The policy engine knows when its next decision may differ (
 is simulated until it is idle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds author and time of a setting, from the configurations on this node's disk."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Finds the program that listens on a port of this machine. An agent only says that its port is in use."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from dataclasses import dataclass
@@ -31,7 +29,7 @@ def user_of(port: str) -> PortUser | None:
         done = subprocess.run(
             ["ss", "-Htulnp", f"sport = :{port}"], capture_output=True, text=True, check=False, timeout=LOOK_S
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     # Nearly all messages are about TCP, and UDP has ports of its own.
     lines = sorted(done.stdout.splitlines(), key=lambda line: not line.startswith("tcp"))

@@ -6,8 +6,6 @@ candidates are removed from the set one by one, the last kinds first, as long as
 another service or promotes old data is never proposed. If one moves another service, the answer says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from copy import deepcopy

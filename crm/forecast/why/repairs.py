@@ -2,8 +2,6 @@
 capacity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from lxml.etree import _Element

@@ -2,8 +2,6 @@
 and the address that was tested.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

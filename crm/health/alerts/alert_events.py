@@ -9,8 +9,6 @@ The variables are those of Pacemaker Explained, "Writing an Alert Agent". Each o
 `CRM_notify_*`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -10,8 +10,6 @@ Source: Pacemaker Explained, chapter "Alerts". An invalid value (a timeout of "s
 reports it.
 """
 
-from __future__ import annotations
-
 import copy
 from dataclasses import dataclass
 from enum import StrEnum

@@ -12,8 +12,6 @@ Events about nodes are held back until this node has joined, since its configura
 This class starts no process and reads no clock. Its effects are in order.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Most outages are over before the verdict of health is asked. Every member keeps the gaps, so a new DC knows them too.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Defines what alerts know of the verdict of health. The policy worker makes it, and the daemon gets it as JSON."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from typing import NamedTuple

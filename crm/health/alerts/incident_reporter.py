@@ -11,8 +11,6 @@ A part of the cluster without quorum tells only that, and a shutdown that is hel
 This class reads no clock. Its times are milliseconds since the epoch.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace

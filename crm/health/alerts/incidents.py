@@ -5,8 +5,6 @@ end, and recipients get its messages. So members can merge their lists in any or
 the DC has stopped. The last incident of an identity stays after its end. Otherwise a returning node would reopen it.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -9,8 +9,6 @@ The patience counts from the moment when the cluster has noticed a fault. The le
 when the service was last known to work, as in the availability record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile

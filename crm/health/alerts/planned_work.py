@@ -5,8 +5,6 @@ planned only if it was shut down cleanly, and has not had to fence a node since.
 follows a change of the configuration, or a planned absence. Copies need time after any return, start or move.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.health.alerts.downtimes import Downtimes

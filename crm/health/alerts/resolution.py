@@ -5,8 +5,6 @@ into another one. So its row names the evidence for a repair. Without that, its 
 no longer come, the incident is closed with the reason, and is not called resolved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

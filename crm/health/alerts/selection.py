@@ -1,7 +1,5 @@
 """Selects from the verdict of health what a person has to hear. It runs in the policy worker, never in the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Measures how long each state has lasted over a series of pictures. Its times are milliseconds since the epoch."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 

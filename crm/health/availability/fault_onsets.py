@@ -8,8 +8,6 @@ The silence of other machines proves nothing about clients. Nor does a fault of 
 as the disk of the operating system. Those count only while another member is fit, and all their time is in doubt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

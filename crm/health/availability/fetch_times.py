@@ -5,8 +5,6 @@ waits until the services have been calm for a while. A member that has joined ma
 which is fetched at once. A member that has left brings nothing.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 CALM_MS: Final = 6000

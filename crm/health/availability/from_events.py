@@ -18,8 +18,6 @@ The log does not record everything. These rules apply to the rest:
 - A service counts from its first start. After it was deleted, it is `ABSENT`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

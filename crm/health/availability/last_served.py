@@ -5,8 +5,6 @@ times, so the order and the repetition of pieces do not matter. Versions before 
 said of a service whose whole record names them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final, NamedTuple

@@ -5,8 +5,6 @@ do its work in between. The status section counts only while the members are syn
 be lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final

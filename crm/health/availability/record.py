@@ -12,8 +12,6 @@ The text says why a service is down or unknown. For one that is up, it names the
 (`crm.health.availability.last_served`).
 """
 
-from __future__ import annotations
-
 import heapq
 import json
 import re

@@ -6,8 +6,6 @@ been down since that heartbeat. Other faults are noticed late, too. Their onset 
 no further back than the service's arrival on its nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ Theory of operation. The figures come from the cluster's availability record. Ea
 tell about the time before its beginning.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

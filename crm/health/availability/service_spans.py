@@ -1,7 +1,5 @@
 """Joins the spans of a service's parts. The service is up while all its parts are."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ Theory of operation. Every member gets every result, so each can keep the whole 
 have. `ServiceState` remembers the instances that may serve. So a result costs the same with one resource or thousands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Reads what the availability record needs of the configuration. It costs far less than a decision."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from lxml import etree

@@ -5,8 +5,6 @@ has happened that it depends on. After new obstacles it is repeated with growing
 a lasting fault costs little. A check without a result changes nothing: its last result only grows old.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final

@@ -7,8 +7,6 @@ is forgotten when the service has closed its port, and answers at another one.
 Many applications refuse their check from other machines, or under another host name. Its port is asked in its place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 from urllib.parse import urlsplit

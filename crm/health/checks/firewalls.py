@@ -8,8 +8,6 @@ A firewall may keep the members out on purpose, or open a port only for the serv
 service then looks closed, too. So a port only counts on a spare if it is open on that node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 Members send ages and no times, because their clocks may differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any, Final

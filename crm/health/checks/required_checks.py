@@ -4,8 +4,6 @@ Each member checks all resources. The status leaves out the nodes that the const
 that at any time.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import shlex
 from collections.abc import Collection, Iterable, Iterator

@@ -4,8 +4,6 @@ Theory of operation. A result counts while it is young, its node is online, and 
 resource. Facts that must be equal are compared here, among the results that count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

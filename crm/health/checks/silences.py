@@ -4,8 +4,6 @@ A firewall can keep clients out while the node sends its heartbeats and the serv
 silence tells when the outage began. Its times are milliseconds since the epoch, as in the availability record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

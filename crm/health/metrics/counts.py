@@ -3,8 +3,6 @@
 Prometheus sees an increase only between two samples. So the counters of faults are 0 before their first event.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 from itertools import product

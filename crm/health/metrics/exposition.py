@@ -4,8 +4,6 @@ A family is written as a whole, since the format wants its samples in one group.
 make the whole page invalid, so only the last one counts.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Mapping

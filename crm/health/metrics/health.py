@@ -1,7 +1,5 @@
 """Provide the verdict of health as metrics. It is the verdict of `crm status` on the same node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

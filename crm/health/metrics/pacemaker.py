@@ -6,8 +6,6 @@ stopped without a problem, has one more sample with an empty `status`, so that i
 current names. Fail counts and thresholds appear for the nodes where a resource is active or has failed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import time

@@ -1,7 +1,5 @@
 """Provide metrics of services, tickets and the standbys of replicated data, as `crm status` shows them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from crm.admin.verbs.replicas.replication import Progress, Standby

@@ -4,8 +4,6 @@ A file system that the cluster mounts is no requirement. A spare cannot prove it
 But a volume of `crm protect --data` lies on a disk of each node, and that disk is a requirement.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

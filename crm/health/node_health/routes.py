@@ -8,8 +8,6 @@ A lost route is only a suspicion. It is a fault while another member has that ro
 forgotten after a while.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses

@@ -13,8 +13,6 @@ longer, and the member proves only the lowest grade until it has been steady. A 
 says nothing about this one, so it leaves no record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, IntEnum, auto

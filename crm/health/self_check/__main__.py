@@ -3,8 +3,6 @@
 The process spends most of its time on loading modules. So it prepares for that before it imports them.
 """
 
-from __future__ import annotations
-
 import gc
 
 from agents.common.process.dataclass_cache import kept

@@ -7,8 +7,6 @@ The script for DRBD 8 reads the state from /proc/drbd, which has none with DRBD 
 that DRBD 8 does not set. After their `--timeout`, both let a primary write on although its peer is not fenced.
 """
 
-from __future__ import annotations
-
 import glob
 import re
 import subprocess
@@ -99,7 +97,7 @@ def kernel_version(loaded: Path = LOADED) -> int | None:
         try:
             asked = ["modinfo", "-F", "version", "drbd"]
             text = subprocess.run(asked, capture_output=True, text=True, timeout=MODINFO_LIMIT_S, check=False).stdout
-        except (OSError, subprocess.TimeoutExpired):
+        except OSError, subprocess.TimeoutExpired:
             return None
     found = re.match(r"\s*(\d+)\.", text)
     return int(found[1]) if found else None

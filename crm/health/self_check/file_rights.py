@@ -4,8 +4,6 @@
 because of them.
 """
 
-from __future__ import annotations
-
 import pwd
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 `crm cluster health` asks them at once. The daemon runs this package as a process, so that all other displays get them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds a watcher for poison pills that runs now, but would be missing after the next boot."""
 
-from __future__ import annotations
-
 import subprocess
 
 from agents.checks.problem import HostProblem, Unmet

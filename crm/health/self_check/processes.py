@@ -1,7 +1,5 @@
 """Finds the daemons of this node, and whether anything would start them again."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess
@@ -24,7 +22,7 @@ def by_name(run_dir: str | None) -> dict[str, int]:
     for name in ("vigild", "messaging", "crm"):
         try:
             number = int((Path(socket_path(run_dir)).parent / f"{name}.pid").read_text("ascii").split()[0])
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             continue
         if is_daemon(number):
             found[name] = number

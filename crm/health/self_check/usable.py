@@ -4,8 +4,6 @@
 leaves.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile
@@ -51,7 +49,7 @@ def of_running(run_dir: Path) -> list[str]:
     try:
         used = json.loads((run_dir / "resolved.json").read_text(encoding="utf-8"))
         config = configuration.load(used["source"])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return []
     except configuration.ConfigError as error:
         return [Cause(line, used["source"]) for line in str(error).splitlines()]

@@ -1,7 +1,5 @@
 """Applies to findings what only the whole status knows: which are accepted, and which follow from a bad disk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import PurePath

@@ -5,8 +5,6 @@ fails. Any other cause shows as silence: the node is still there, and no operati
 that is under way is no finding, because its timeout ends it. The engine is asked only while a node is to be emptied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 

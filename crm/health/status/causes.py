@@ -6,8 +6,6 @@ questions. If several repairs are needed together, all of them count. A cause th
 out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final, NamedTuple

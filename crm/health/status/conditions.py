@@ -1,7 +1,5 @@
 """Reports the conditions that no longer hold (`crm.health.checks.results`), each with the age of its check."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final

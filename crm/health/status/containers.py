@@ -1,7 +1,5 @@
 """Says how the containers of each Compose project are, as its node has last told it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from agents.common.foreign_text import printable

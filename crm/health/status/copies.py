@@ -1,7 +1,5 @@
 """Warns about replicated data that the next fault of the primary could lose."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final

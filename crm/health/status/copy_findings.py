@@ -1,7 +1,5 @@
 """Words a finding about replicated data."""
 
-from __future__ import annotations
-
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy

@@ -1,7 +1,5 @@
 """Notices of the status about fencing that would fail, or has not ended as it should."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Translates the node attributes of `ocf:vigil:Folders` into findings and remedies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Show the reasons that were given for the last changes (`--reason`)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
@@ -24,7 +22,7 @@ def given_reason(state: ClusterState) -> list[Finding]:
         return []
     try:
         age_s = state.now - time.mktime(time.strptime(written))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return []
     if age_s > SHOWN_S:
         return []

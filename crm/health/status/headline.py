@@ -3,8 +3,6 @@
 A service that is down comes first. Then come problems that have not stopped a service yet. This module judges nothing.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

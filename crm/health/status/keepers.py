@@ -1,7 +1,5 @@
 """Translates the node attributes in which `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB` warn."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

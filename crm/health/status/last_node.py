@@ -1,7 +1,5 @@
 """Recognises the only node that has returned, and names the command that lets it serve."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final

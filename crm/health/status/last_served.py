@@ -1,7 +1,5 @@
 """Says when each spare has last served, and reports the spares that have failed a drill."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final

@@ -4,8 +4,6 @@ It judges nothing anew. A place counts while it has a finding that nobody has ac
 person declares a place dispensable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property

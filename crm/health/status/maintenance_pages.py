@@ -1,7 +1,5 @@
 """Reports the applications that answer their check with 503, as `ocf:vigil:ServiceCheck` has found."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 Each member has the facts of all, and reads them in the same order. So all give the same findings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Updates a status after some resources have changed, without reading all others again."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

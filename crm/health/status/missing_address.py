@@ -1,7 +1,5 @@
 """Finds out why a service could not use an address: no resource sets it, or the resource that sets it starts later."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

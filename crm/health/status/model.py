@@ -1,7 +1,5 @@
 """Data classes and texts for the content of `crm status`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Translates the node attributes of `ocf:vigil:DNSName`. A started name counts only when its servers confirm it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Collects the findings of a status. Those about the whole cluster and its nodes are made here."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

@@ -3,8 +3,6 @@
 An absent node or another service is named only if `crm.health.status.causes` has found it to be a cause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ Theory of operation. The addresses of the links must be on interfaces that are u
 `ip -json address show`. `trouble` finds the problem in its output.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Collection, Mapping, Sequence
@@ -39,7 +37,7 @@ def look(links: Sequence[Mapping[str, Any]]) -> Trouble | None:
             ["ip", "-json", "address", "show"], capture_output=True, text=True, check=False, timeout=LOOK_S
         )
         interfaces = json.loads(done.stdout)
-    except (OSError, subprocess.TimeoutExpired, ValueError):
+    except OSError, subprocess.TimeoutExpired, ValueError:
         return None
     return trouble(interfaces, addresses, failing=failing)
 

@@ -1,7 +1,5 @@
 """Finds promotable clones whose standbys run, but could not replace the primary, whatever their agent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from crm.health.codes import Code

@@ -1,7 +1,5 @@
 """Makes a `ClusterStatus` from a CIB and the daemon's report."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The resource tree of a status: what runs where, in what state, and why not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Final

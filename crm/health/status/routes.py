@@ -3,8 +3,6 @@
 A started address is of no use without its route, so these notices say whether the routers have it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

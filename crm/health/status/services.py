@@ -1,7 +1,5 @@
 """Tells whether a service runs. A service is a top-level resource with its parts (`crm.policy.service_parts`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields
 from typing import Final

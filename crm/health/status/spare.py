@@ -4,8 +4,6 @@ Such a service still runs, but stops at the next fault of its node. Nodes that a
 own. If all other nodes are on standby, one notice covers all services.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reports what the checks of spare nodes have found (`crm.core.controller.spare_checks`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from crm.admin.commands.resources import Cleanup

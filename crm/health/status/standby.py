@@ -3,8 +3,6 @@
 `crm node online` ends only the first kind. The second kind ends with a clean-up of the failed resource.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.admin.commands.command import Command

@@ -1,7 +1,5 @@
 """Steps that several findings and `crm why` have in common."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

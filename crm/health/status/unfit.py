@@ -1,7 +1,5 @@
 """Reports the nodes that cannot give services their network, disks or processes (`crm.cib.records.node_faults`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final

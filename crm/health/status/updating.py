@@ -1,7 +1,5 @@
 """Shows a rolling update in the status, and says which findings of health stop one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final

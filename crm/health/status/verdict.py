@@ -5,8 +5,6 @@ The health follows from the findings alone (`Verdict.of`). It is good only if no
 a finding too, so it is never good.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

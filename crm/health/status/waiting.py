@@ -6,8 +6,6 @@ needs a node that never came, a ticket is not granted. The facts come from the C
 wrong. They have a `condition`, which the person must check first.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy

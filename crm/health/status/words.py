@@ -1,7 +1,5 @@
 """Formats an agent's messages for people, without repetitions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Final

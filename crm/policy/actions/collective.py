@@ -1,8 +1,6 @@
 """Creates the actions of groups, clones and bundles: first those of their primitives, then their own pseudo-actions
 (spec: Actions of each kind of resource; Actions of collectives)."""
 
-from __future__ import annotations
-
 from crm.policy.actions import notify
 from crm.policy.actions.leaf import create_leaf_actions
 from crm.policy.actions.model import ELEMENTARY, MIGRATABLE, OPTIONAL, PSEUDO, RUNNABLE

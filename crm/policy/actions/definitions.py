@@ -5,8 +5,6 @@ change, the resource restarts or reloads, or a recurring action is scheduled ane
 removed or has another agent now, its history is deleted.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions import recurring, unfencing
 from crm.policy.actions.model import CANCEL, ORD, RESCHEDULE
 from crm.policy.actions.plan import Plan

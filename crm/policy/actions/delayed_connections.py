@@ -10,8 +10,6 @@ The wait would not end if a needed resource is disabled or has failed. So the ma
 connection itself is disabled or has failed. Other obstacles, such as a missing promotion score, usually pass soon.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TypeAlias

@@ -6,8 +6,6 @@ for which the node must be off wait for it. A guest itself is never fenced: its 
 pseudo-action takes the place of the fencing.
 """
 
-from __future__ import annotations
-
 from crm.cib.connections import HOLDER
 from crm.cib.states import State, state_of
 from crm.policy.actions import notify

@@ -7,8 +7,6 @@ optional. They carry orderings, and become required when something forces a rest
 role to the next one. These actions are required.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions import migration, recurring, unfencing
 from crm.policy.actions.model import ABORT, ALWAYS, FIRSTREQ, OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.plan import Plan

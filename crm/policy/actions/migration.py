@@ -2,8 +2,6 @@
 migration).
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import MIGBLOCK, MIGRATABLE, ORD, PSEUDO, REAL, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Bundle, Node, Primitive, Role

@@ -9,8 +9,6 @@ Flags and relation bits are plain ints, because propagation tests millions of th
 is in the order of creation. Where the specification says "newest first", the list is read backwards.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

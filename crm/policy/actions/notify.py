@@ -6,8 +6,6 @@ to them. What each instance does is known only just before the clone is written 
 are set, and each active instance gets its notify actions between the clone's pseudo-actions.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from crm.policy.actions.model import COMPLETED, OPTIONAL, ORD, PSEUDO, RUNNABLE, THENREQ, Action

@@ -7,8 +7,6 @@ action is required and whether it can run (spec: Finding and creating actions; R
 necessary at any time, so `fence_node` is also here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 

@@ -9,8 +9,6 @@ connected to its remote node, the probe cannot run, and so it blocks the start o
 make these probes, and may start such a resource a second time.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from operator import itemgetter
 

@@ -2,8 +2,6 @@
 actions).
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import BLOCK, OPTIONAL, ORD, RESCHEDULE, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Node, OpConfig, Primitive, Role

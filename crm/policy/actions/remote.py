@@ -1,7 +1,5 @@
 """Orders actions on Pacemaker Remote nodes and the connections that they need (spec: Actions on remote nodes)."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from crm.policy.actions.model import BLOCK, FIRSTREQ, GUESTOK, MIGRATABLE, OPTIONAL, ORD, PSEUDO, THENREQ, Action

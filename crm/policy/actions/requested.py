@@ -1,7 +1,5 @@
 """Creates the actions that the status section makes necessary, in the order in which they were requested."""
 
-from __future__ import annotations
-
 from crm.policy.actions.model import OPTIONAL, ORD, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import (

@@ -5,8 +5,6 @@ replica restarts in each transition, the promoted ones last. The others wait whi
 as a renewed one has a failure. The rule needs no memory, so a new DC goes on with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

@@ -9,8 +9,6 @@ module only stores actions; `crm.policy.actions.plan` decides about them.
 `crm.policy.ordering.apply` turns these orderings into relations.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import IFUNMIG, ORD, Action, Relation
 from crm.policy.model import Node, Primitive, Resource
 from crm.policy.values import truthy

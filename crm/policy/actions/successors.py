@@ -10,8 +10,6 @@ decisions. Resources that the cluster already knows do not wait.
 `crm.policy.renamed_services` handles a removed resource that stays active.
 """
 
-from __future__ import annotations
-
 from crm.cib.records.empty_histories import IF_ACTIVE
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE, Action
 from crm.policy.actions.plan import Plan

@@ -4,8 +4,6 @@ Unfencing gives a node access to shared storage again. That undoes a fencing by 
 without quorum unfences no node: the part with quorum may have cut it off, and may run its services.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import BLOCK, ORD, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Needs, Node, Primitive, Resource

@@ -6,8 +6,6 @@ reached yet. So the graph contains the running operation again, and orderings ma
 does not order it a second time (`crm.core.controller.dispatch`).
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import ALWAYS, MIN
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Node, Primitive, Resource

@@ -1,7 +1,5 @@
 """Says which node attributes of a forecast are assumed or unknown, if a resource depends on them."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence

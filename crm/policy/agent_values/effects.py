@@ -5,8 +5,6 @@ it has measured on that node before. Without an earlier value, it finds no probl
 because its agent is stopped never counts against that start. `doubts` names these assumptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final

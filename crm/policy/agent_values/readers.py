@@ -1,7 +1,5 @@
 """Finds the resources whose place or parameters depend on a node attribute."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, cast

@@ -4,8 +4,6 @@ The names and defaults are those of the agents' meta-data. `tests/contracts/test
 and compares what they set and delete with this module.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass

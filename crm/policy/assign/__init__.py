@@ -10,8 +10,6 @@ dependents; `choice`: the choice of a node; `instances`, `promotion`: the nodes 
 `running_first`: capacity). They share their data in a `Run`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager

@@ -2,8 +2,6 @@
 bundle).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign import instances

@@ -1,7 +1,5 @@
 """Chooses one of the allowed nodes for a resource (spec: Comparing two nodes; Choosing a node)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, TypeVar
 

@@ -1,7 +1,5 @@
 """Assigns the instances of a clone to nodes (spec: Procedure for a clone)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign import gather, instances, mirrors, promotion

@@ -7,8 +7,6 @@ effect applies depends on the roles, and on which of the resources are already a
 would leave no usable node.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign.choice import best_node, sorted_nodes

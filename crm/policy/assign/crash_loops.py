@@ -4,8 +4,6 @@ Pacemaker restarts it on the same node for ever. A ban would leave it stopped on
 would a negative score. So the other nodes get a bonus instead.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.records import failure_times

@@ -5,8 +5,6 @@ health last), stickiness. Failures past the threshold and exclusive discovery co
 others. All scores are stored in the resources' tables.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy import needs

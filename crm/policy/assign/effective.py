@@ -9,8 +9,6 @@ Merging a list into one that is not empty repeats its first element and loses th
 It affects real configurations, so the engine reproduces it (spec: Effective colocations).
 """
 
-from __future__ import annotations
-
 from bisect import insort_left
 from operator import attrgetter
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ without a visit.
 The length of a chain is kept until the scores of a resource in it change.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign.gather import has_influence

@@ -11,8 +11,6 @@ recognised before any node is looked at (`quiet`). The members of a cloned group
 one step (`uniform`).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.constraints.model import Colocation, single

@@ -3,8 +3,6 @@
 The first member has the scores of the whole group. Implicit colocations keep each later member with the one before it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import Group, Node, Resource

@@ -10,8 +10,6 @@ The instances of a unique clone are different services. Two of them exchange the
 if nothing in the cluster tells them apart (`alike_unique_clones`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """Adds the constraints that follow from the structure of resources, such as groups (spec: Implicit constraints)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ slot there is reserved for an instance that needs it more, and the trial is repe
 instances. Before each assignment, nodes without room for another instance are banned.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign.choice import merge_sort

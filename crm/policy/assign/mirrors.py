@@ -5,8 +5,6 @@ the two could be placed apart, and the service would have no node. So the others
 prefers the nodes that they leave. It is only a preference: a copy that may not be promoted never is.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy import needs

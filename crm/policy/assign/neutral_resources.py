@@ -9,8 +9,6 @@ scores of a resource change, it is no longer quiet, nor is any resource from whi
 become quiet again. So keeping track costs no more than the number of colocations.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import INFINITY, Group, Resource

@@ -6,8 +6,6 @@ service that has moved to such a node would run twice. A remote machine counts a
 have fenced or released it, or may not have heard of its connection.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from crm.policy.constraints.model import Location, Locations

@@ -4,8 +4,6 @@ Resources are sorted by priority, then by the score of their current node, then 
 of a resource include those of the primaries in its colocations.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign.choice import sorted_nodes

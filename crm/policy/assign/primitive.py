@@ -6,8 +6,6 @@ dependents, recursively. A resource that is already being assigned is skipped. T
 chosen.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.cib.connections import UNREACHABLE

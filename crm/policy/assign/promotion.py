@@ -6,8 +6,6 @@ for the promoted role. The scores of the clone and of its dependents are added. 
 as the limits allow. Copies that may lack data come last (`crm.policy.replicas.holds`).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign import colocate, gather, mirrors

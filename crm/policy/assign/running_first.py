@@ -14,8 +14,6 @@ The capacity of unmanaged services is reserved in each assignment. That prevents
 to end an overload that exists already.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 Every assignment adds to the load of its node and reduces its free capacity. Undoing it restores both.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.assign import utilization

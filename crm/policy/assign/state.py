@@ -9,8 +9,6 @@ Changes of scores are explained afterwards: a rule takes `before = run.before(rs
 `run.explain(rsc, before, cause)`. If no explanations are wanted, `before` is None and nothing is recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from crm.policy.assign.effective import EffectiveColocations

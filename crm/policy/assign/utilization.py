@@ -2,8 +2,6 @@
 Utilization).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.constraints.model import Colocation

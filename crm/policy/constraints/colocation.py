@@ -8,8 +8,6 @@ score), and with the set before it (with the constraint's score). Every such rel
 As in Pacemaker, a constraint has no effect if it has no known resource, an unknown role or no score. This is reported.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

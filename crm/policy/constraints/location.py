@@ -6,8 +6,6 @@ for each rule. If a score, node or role is invalid, the record or its entry for 
 reported.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ these records. This module does not read XML. `position` is the constraint's pla
 configuration. Stages that need several kinds in document order use it.
 """
 
-from __future__ import annotations
-
 import ctypes
 from dataclasses import dataclass, field
 from typing import TypeAlias

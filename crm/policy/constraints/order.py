@@ -10,8 +10,6 @@ As in Pacemaker, a constraint without a known resource has no effect. If it cann
 effect. Both are reported.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Container
 from dataclasses import dataclass

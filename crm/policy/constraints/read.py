@@ -4,8 +4,6 @@ Ordering constraints are only collected here. They create actions, so `crm.polic
 plan begins.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

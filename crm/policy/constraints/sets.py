@@ -6,8 +6,6 @@ also name a template or a tag, which stands for several resources. `References` 
 returns the `resource_set`s of a constraint with their resources. Location, colocation and ticket constraints use it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 

@@ -5,8 +5,6 @@ If these two were placed apart, it would have no node. So the lowest layer of th
 node. It is only a preference: the storage runs on while the other service is down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final

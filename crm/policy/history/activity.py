@@ -8,8 +8,6 @@ blocked at once. The plan does everything else.
 Spec: Sums of priorities; Active nodes.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.history.bans import add_score, replace_by_ban

@@ -6,8 +6,6 @@ never fenced, and all services wait. So the DC lets these failures count until e
 still expire after that, so the attempts go on if the fencing fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from crm.cib.history import PENDING

@@ -6,8 +6,6 @@ resource and everything inside it. A missing entry is created from the node's ba
 Spec: Entries before any constraint.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import INFINITY, Cause, Contribution

@@ -4,8 +4,6 @@ connections).
 They may still run resources. Their `node_state` has only a mark, and does not show that the cluster has seen them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.connections import DELETED

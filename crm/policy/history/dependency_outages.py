@@ -6,8 +6,6 @@ but its count bans no node, and is cleared. A failed stop is never excused, and 
 In turn, a broken service must not keep interrupting a need that has to move with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 from typing import Final

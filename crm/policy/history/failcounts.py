@@ -10,8 +10,6 @@ those within `failure-timeout` count (`crm.cib.records.failure_times`).
 Spec: Fail counts.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

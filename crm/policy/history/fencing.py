@@ -6,8 +6,6 @@ for recovery. The request becomes a fencing action when the plan begins. It is r
 Spec: Requesting fencing; Whether a node can be fenced.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import TYPE_CHECKING
 

@@ -8,8 +8,6 @@ While the container itself is unmanaged, nothing can restart the guest. So it st
 A guest also has no connection while it migrates live, unless that connection migrates, too.
 """
 
-from __future__ import annotations
-
 from crm.policy.history.fencing import container_of
 from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive, Resource
 

@@ -8,8 +8,6 @@ first inactive one. If there is no such resource, a removed resource is created 
 Spec: Mapping history to resources.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from lxml import etree

@@ -9,8 +9,6 @@ a failure or a pending operation.
 Spec: Interpreting an entry; Effects on the state.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.history import DONE, ERROR, NOT_CONNECTED, NOT_INSTALLED, PENDING, TIMED_OUT, is_admitted

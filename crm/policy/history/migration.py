@@ -9,8 +9,6 @@ decides whether an instance is active there, and a migration adds no second node
 Spec: Migration history.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.cib.history import DONE, PENDING, compare, sorted_entries

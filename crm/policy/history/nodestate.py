@@ -10,8 +10,6 @@ Spec: Node attributes; Standby, maintenance, shutdown; Status of a cluster node;
 bundle nodes.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.cib.nvsets import apply_sets

@@ -3,8 +3,6 @@
 Spec: On-fail.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.history import NOT_INSTALLED

@@ -18,8 +18,6 @@ whether the resource is active on the node. The steps and their order are those 
 Spec: After all entries of a resource on a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

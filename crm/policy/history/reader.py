@@ -6,8 +6,6 @@ resources, and one from node name and resource id to history entries, which migr
 Spec: Status of nodes; Mapping history to resources; Migration history.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ when it is managed again. So the DC leaves the connection alone as long as it le
 resources leave the node at once. The connection holds neither its member nor the container of its guest.
 """
 
-from __future__ import annotations
-
 from crm.policy.history.fencing import container_of
 from crm.policy.model import ClusterState, Node, Resource
 

@@ -5,8 +5,6 @@ clients it is an outage like any other. The node tells it in an attribute. The s
 read it here, so health, alerts and the report agree.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -8,8 +8,6 @@ last pass reads the rest. Remote nodes whose history was not read get their stat
 Spec: Passes over the status.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.history.deleted_machines import add_deleted_machines, is_deleted_machine

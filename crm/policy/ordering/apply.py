@@ -1,8 +1,6 @@
 """Turns declared orderings into relations between actions, and orders probes accordingly
 (spec: Declarations become relations; Orderings of probes)."""
 
-from __future__ import annotations
-
 from crm.policy.actions.model import (
     ABORT,
     ANTI,

@@ -4,8 +4,6 @@ Every action has the time (`Plan.clock`) of its last change. Every group, clone 
 change inside it.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import MIGRATABLE, OPTIONAL, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.why import Required, Unmigratable, Unrunnable

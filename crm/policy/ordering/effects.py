@@ -4,8 +4,6 @@ Each rule gets the two actions and the flags of the first one. The flags of a gr
 children. `crm.policy.ordering.propagate` decides to which actions the bits are applied, and in which order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from crm.policy.actions.model import (

@@ -16,8 +16,6 @@ those that wait for capacity or probes. If a loop has only such orderings, its a
 that need them, or that need something else that cannot happen. The plan names everything that was dropped or left out.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from crm.policy.actions.model import ANTI, FIRSTREQ, IFUNMIG, LOAD, OPTIONAL, ORD, RUNNABLE, SAMENODE, SERIAL, Action

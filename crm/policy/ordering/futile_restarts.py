@@ -10,8 +10,6 @@ Without such a restart, the prevented action may become possible. The restart is
 restart below its services. It stays left out only if its ordering is one of the constraints that form the loop.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import OPTIONAL, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Bundle, Kind, Resource

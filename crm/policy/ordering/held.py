@@ -8,8 +8,6 @@ demotion on the way. The same holds for an unmanaged member of a group, if the m
 Without quorum or without a ticket nothing is added, because the other side or site may start what still runs here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

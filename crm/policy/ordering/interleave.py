@@ -1,7 +1,5 @@
 """Pairs the instances of two clones or bundles that are on the same node (spec: Interleaving)."""
 
-from __future__ import annotations
-
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Bundle, Kind, Node, Resource
 

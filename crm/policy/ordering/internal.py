@@ -4,8 +4,6 @@ There is one function for each kind of resource. The order of declaration is tha
 missing actions are created when declarations become relations, and which reason an action gets first.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from crm.policy.actions.model import (

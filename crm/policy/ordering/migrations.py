@@ -6,8 +6,6 @@ extra orderings of a migration (spec: Orderings of a migration) cover only const
 are dropped when they form a loop. This module works on the finished graph, so it covers groups and clones, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from crm.policy.actions.model import ANTI, ASYM, MIGRATABLE, MIN, PSEUDO, THENREQ, Action

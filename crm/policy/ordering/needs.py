@@ -5,8 +5,6 @@ migration into a restart. So each member that has to start waits by itself, and 
 only ordered: neither requires the other, so every new plan can finish what an earlier one has begun.
 """
 
-from __future__ import annotations
-
 from crm.policy import needs
 from crm.policy.actions.model import ASYM, ORD
 from crm.policy.actions.plan import Plan

@@ -5,8 +5,6 @@ demoted, but its promotion stays optional. Services that need the role run on wi
 engine plans again, and knows of the restart from the beginning.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import OPTIONAL, PSEUDO
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Primitive, Resource, Role

@@ -13,8 +13,6 @@ The depth of the recursion is limited: beyond `_DEPTH`, an update is postponed u
 change which of two causes is found first, but never the flags.
 """
 
-from __future__ import annotations
-
 from bisect import insort_left
 from collections.abc import Collection
 from operator import attrgetter

@@ -5,8 +5,6 @@ This also changes these actions: if an action of a child is required, that of th
 required, too. The results are cached until something inside the resource changes.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import COMPLETED, ELEMENTARY, OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.model import Bundle, Kind, Node, Resource
 from crm.policy.ordering.changes import Changes

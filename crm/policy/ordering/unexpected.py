@@ -7,8 +7,6 @@ service would run on without it. The engine plans again, and knows of the restar
 Spec: Primitive: stop, start, promote, demote.
 """
 
-from __future__ import annotations
-
 from crm.policy.actions.model import ELEMENTARY, OPTIONAL, PSEUDO, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.store import is_ancestor

@@ -7,8 +7,6 @@ A ban can move the partners, too. If a running instance is then banned from a no
 gives up the bans. Otherwise it would stop the instance, and start it again with its next decision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TypeAlias

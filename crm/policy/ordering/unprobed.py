@@ -8,8 +8,6 @@ A probe counts only if something suggests that it will find its resource. So the
 node usually delay nothing. A stop that no result could prevent does not wait either.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from crm.policy.actions.model import BLOCK, THENREQ, Action

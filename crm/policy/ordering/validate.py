@@ -1,8 +1,6 @@
 """Finds the relations that are written to the transition graph as inputs
 (spec: Inputs that do not count; Inputs in the graph)."""
 
-from __future__ import annotations
-
 from crm.policy.actions.model import (
     ALWAYS,
     ANTI,

@@ -6,8 +6,6 @@ is the planned state of their resource, such as "is to run there". Nothing is re
 into words here, when somebody asks.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ with it, are tried, if these alone leave it no node.
 Each constraint that is tried costs one assignment. So this runs only when somebody asks.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 

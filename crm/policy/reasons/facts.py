@@ -5,8 +5,6 @@ Theory of operation. The policy engine records which constraint changed a score,
 functions here look that up in the same CIB, only when somebody asks. Each returns a part of a sentence.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Describes why the cluster leaves a resource alone: it is unmanaged, in maintenance, or blocked."""
 
-from __future__ import annotations
-
 from crm.policy.model import ClusterState, Primitive, Resource, Role
 from crm.policy.reasons.facts import lineage, where_set
 from crm.policy.reasons.outcomes import outcome

@@ -1,7 +1,5 @@
 """Finds running services that have to stop, but wait for a resource that the cluster leaves alone."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

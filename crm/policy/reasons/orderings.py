@@ -4,8 +4,6 @@ Several constraints can name the same two resources, each for other actions. So 
 direction. The resources alone are enough if an effect has passed through other actions, as in a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from itertools import combinations
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Describes the results of operations in words."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from agents.common.exit_codes import TEXTS

@@ -5,8 +5,6 @@ that reaches -INFINITY is the obstacle. If it only follows from another decision
 that has no node, the search continues with that resource, up to `_MAX_DEPTH` times.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

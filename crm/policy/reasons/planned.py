@@ -9,8 +9,6 @@ for the quorum. If the reason is an ordering, the text names its constraint.
 resource has a node, too, but does not start.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Self
 

@@ -1,7 +1,5 @@
 """Finds what a transition lets the shutdown of a node wait for."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import Primitive

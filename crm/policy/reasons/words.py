@@ -4,8 +4,6 @@ The words are those of Pacemaker. A constraint, attribute or resource is always 
 finds it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,8 +1,6 @@
 """Writes the transition as a dot file (spec: Dot file). Actions are boxes and inputs are arrows. Actions outside the
 transition graph are dashed."""
 
-from __future__ import annotations
-
 from crm.policy.actions.model import LOAD, OPTIONAL, PSEUDO, Action
 from crm.policy.graph import history_key
 from crm.policy.model import Primitive

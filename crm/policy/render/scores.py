@@ -1,7 +1,5 @@
 """Writes score lines in the format of `crm_simulate -s` (spec: Scores as text)."""
 
-from __future__ import annotations
-
 from crm.policy.model import Node, Resource, Scores
 from crm.policy.tableorder import slot_order
 from crm.policy.values import show_score

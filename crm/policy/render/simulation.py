@@ -1,8 +1,6 @@
 """Writes the text of a simulation: the status, the planned actions, their execution, and the new status
 (spec: Text of a simulation)."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import TYPE_CHECKING
 

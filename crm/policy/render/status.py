@@ -7,8 +7,6 @@ anonymous clone are listed together by role, the others each in full. All data c
 Spec: Status listing; Text of a simulation.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

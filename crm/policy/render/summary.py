@@ -6,8 +6,6 @@ stop, start, promote and demote. The first row that matches in the tables of the
 widths are computed from all lines before the text is written.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from crm.policy.actions.model import OPTIONAL, PSEUDO, RUNNABLE, Action

@@ -6,8 +6,6 @@ which is as old as the last monitor. A measured delay counts only while the mete
 primary. So its age is limited by the monitors, and the clocks of the nodes play no part.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 

@@ -8,8 +8,6 @@ A *doubt* is such a constraint from Vigil itself, for a copy that may have gone 
 (`crm.daemon.observers.volume_guard`). Its id begins alike, so that a member of 0.5.0 respects it, too.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

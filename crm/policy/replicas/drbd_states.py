@@ -4,8 +4,6 @@ Each member keeps the word in the node attribute `drbd-RSC` (`crm.daemon.observe
 attribute makes the cluster decide again, so the words are coarse, and a healthy copy has the same word in both roles.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

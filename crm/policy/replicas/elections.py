@@ -10,8 +10,6 @@ To the policy engine, no score means no promotion. But some agents give a score 
 - `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB` give a score to each instance that starts and that the record names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Reads what `ocf:vigil:Folders` has stored. A copy is good only if both the record and its own node say so."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

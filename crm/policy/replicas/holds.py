@@ -9,8 +9,6 @@ An operator can accept the loss. The move then has a *consent* in the id of its 
 last start or demotion, so it ends with the promotion or with the next stop.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 

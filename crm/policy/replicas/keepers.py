@@ -4,8 +4,6 @@ The record says which copies the primary relies on. A node's attribute says whet
 moment older than the other, so a copy is good only if both say so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

@@ -11,8 +11,6 @@ Each client does that by a request to a daemon, which adds the step. So members 
 A resource that is renamed in one change has no gap, and takes its record along.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final

@@ -10,8 +10,6 @@ The rules come from the documentation of Debian's agents, and from what they rec
   the delay in seconds, `behind`, `disconnected` or `unknown`. Any agent may write this attribute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

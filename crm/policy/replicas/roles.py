@@ -1,7 +1,5 @@
 """Compares the nodes that the parameters of a database name with those of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ provides a bundle node. Only the replica's own instance may run there.
 Spec: Bundles; Tables of a bundle.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -6,8 +6,6 @@ later need one more (`extra_instance`). It is marked as removed, because the clo
 Spec: Groups and clones.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.options import UNIQUE_STANDARDS

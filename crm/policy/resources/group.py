@@ -3,8 +3,6 @@
 Spec: Groups and clones.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import Group, Resource

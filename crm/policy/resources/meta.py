@@ -8,8 +8,6 @@ The tables of a clone's instances differ only by their number, so the table is b
 Spec: Layers of meta-attributes; Meta-attributes; Requires; Target role.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from crm.cib.dates import parse_interval_ms, seconds

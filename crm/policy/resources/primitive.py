@@ -7,8 +7,6 @@ provides) are set when all resources exist.
 Spec: Resources; Instance ids; Meta-attributes.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.cib.dates import interval_ms, seconds

@@ -9,8 +9,6 @@ connections and the resources inside which guests run.
 Spec: Remote and guest nodes.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from lxml import etree

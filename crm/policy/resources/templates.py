@@ -7,8 +7,6 @@ those of the template. Operations are merged by name and role, whatever their in
 Spec: Templates.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import TYPE_CHECKING
 

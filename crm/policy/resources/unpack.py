@@ -9,8 +9,6 @@ the history is read, which may add instances and removed resources.
 Spec: Order of work; Resources; Tags, templates and sets in constraints; Default placement.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.policy.model import Clone, ClusterState, Discovery, Node, Primitive, Resource

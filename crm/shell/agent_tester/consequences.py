@@ -1,7 +1,5 @@
 """Says for each rule of `crm ra test` what its mistake would do in a cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import Final

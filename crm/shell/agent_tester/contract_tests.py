@@ -12,8 +12,6 @@ The trial begins with a stopped service (`first_probe`). In the end, the service
 and no process of the trial is left.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace

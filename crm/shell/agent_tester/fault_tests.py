@@ -12,8 +12,6 @@ of the service, with other values of the parameters.
 Each test begins and ends with a stopped service.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -4,8 +4,6 @@ The test kills and freezes the service. So it begins only if the agent says that
 have found a service that hangs.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from agents.types import ExecStatus, OcfCode, OperationResult

@@ -10,8 +10,6 @@ namespace shows the files read-only, or /run as after a boot. Nothing is deleted
 This protects against mistakes. It is no defence against a malicious agent.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

@@ -5,8 +5,6 @@ isolates itself, and runs the trial. It reads the job from its standard input, a
 output. When the input ends, it stops the service. So it also cleans up after a `crm` that was killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import pickle

@@ -5,8 +5,6 @@ for the text: commands that work for the author but fail in a cluster. The third
 A parameter that has different spellings in the meta-data and in the code has no effect.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

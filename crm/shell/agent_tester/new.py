@@ -3,8 +3,6 @@
 The new agent passes `crm ra lint` and `crm ra test` without changes. So its author starts from a working agent.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Each test begins and ends with a stopped service.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from agents.types import OcfCode

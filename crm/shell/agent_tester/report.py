@@ -1,7 +1,5 @@
 """Formats the results of a trial for people, for JUnit, and for programs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass

@@ -10,8 +10,6 @@ An action hangs if it exceeds the timeout that the agent itself asks for. Author
 (they wait), or they use CPU time without reading or writing anything (a loop).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ctypes

@@ -4,8 +4,6 @@ A traced process stops when a signal arrives, and handles it only after its trac
 "Signal-delivery-stop"). Unlike after SIGSTOP, it works until then, and SIGCONT does not wake it. SIGKILL still ends it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Words for the findings of `crm ra test`: what an action has answered, and what to do about one that hangs."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from agents.runner.diagnosis import agent_output

@@ -4,8 +4,6 @@ The user has not chosen these values. With them, an agent may fall back to anoth
 So a probe comes first, and the files of the machine are read-only. Without that protection, no parameter is left out.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import AsyncIterator, Mapping

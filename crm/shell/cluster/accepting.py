@@ -1,7 +1,5 @@
 """Implement `crm cluster accept` and `unaccept`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Final

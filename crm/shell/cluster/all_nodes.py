@@ -4,8 +4,6 @@ Vigil itself does not need ssh. These commands are for administrators who can lo
 The configuration of ssh has the users and keys for this.
 """
 
-from __future__ import annotations
-
 import difflib
 import hashlib
 import os

@@ -6,8 +6,6 @@ parameters, and the availability record. `restore` runs on each new node. It put
 start, so that no resource starts without its secrets.
 """
 
-from __future__ import annotations
-
 import getpass
 import sys
 import time

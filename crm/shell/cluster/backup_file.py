@@ -7,8 +7,6 @@ comes from PBKDF2 (RFC 8018), and the file begins with FIPS_MAGIC. The file has 
 passwords and keys. So there is no form without encryption.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json
@@ -65,7 +63,7 @@ def unpack(data: bytes, password: str) -> dict[str, Any]:
         unpacker = zlib.decompressobj(wbits=31)
         plain = unpacker.decompress(text, MAX_BYTES)
         document = json.loads(plain)
-    except (InvalidTag, ValueError, zlib.error):
+    except InvalidTag, ValueError, zlib.error:
         raise ShellError("the backup cannot be opened: the password is another one, or the file is damaged") from None
     if not isinstance(document, dict):
         raise ShellError("the backup has no document in it")
@@ -75,7 +73,7 @@ def unpack(data: bytes, password: str) -> dict[str, Any]:
 def _system_allows_scrypt() -> bool:
     try:
         hashlib.scrypt(b"", salt=b"", n=2, r=1, p=1)
-    except (AttributeError, ValueError):
+    except AttributeError, ValueError:
         return False
     return True
 

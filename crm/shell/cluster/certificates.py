@@ -1,7 +1,5 @@
 """Implement `crm cluster certificate`: certificates for users on other machines, and for remote nodes."""
 
-from __future__ import annotations
-
 import datetime
 from pathlib import Path
 from typing import Annotated, Any, Final

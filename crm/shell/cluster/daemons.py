@@ -1,7 +1,5 @@
 """Start the daemons of this node, check whether they answer, and wait for their end."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Implement `crm cluster status`, `health`, `links`, `doctor` and `metrics`: the state of this node and its network."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 import typer

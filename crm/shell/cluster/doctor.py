@@ -5,8 +5,6 @@ this while they run. Otherwise this command opens a session of its own. This mod
 for each link, and one sentence with the remedy for each finding that needs action.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time
@@ -93,7 +91,7 @@ def describe(findings: Mapping[str, Any]) -> tuple[list[str], bool]:
         try:
             seen = [text for link in links for text in (_line_advice if link["mode"] == "serial" else _advice)(link)]
             advice += [f"seen from {name}: {text}" for text in (*_silent_advice(links, besides=silent, on=name), *seen)]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             advice.append(
                 f"{name} has found something that this command cannot read: is another version running there?"
             )

@@ -4,8 +4,6 @@ A machine cannot try its own firewall. So each side tries the other one: `init` 
 members. Nothing here changes a firewall.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -102,7 +100,7 @@ def warn_of_unheard(shell: Shell, config: Config, trials: Sequence[Trial]) -> No
     def unheard() -> str:
         try:
             members = (shell.live.call("status").get("view") or {}).get("members", ())
-        except (ApiError, ShellError):
+        except ApiError, ShellError:
             members = ()
         return " and ".join(sorted(running - {each["name"] for each in members}))
 

@@ -1,7 +1,5 @@
 """Writes the first configuration of a node, as a step of `crm cluster init` or `restore` that can be undone."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from typing import TYPE_CHECKING

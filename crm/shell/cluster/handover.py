@@ -13,8 +13,6 @@ Keys are on the curve P-256, which FIPS allows. Up to version 0.2 they were Ed25
 docs/internals/decisions/0009-joining-with-a-token.md has the reasons.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import datetime
@@ -159,7 +157,7 @@ def received(token: Token) -> Iterator[dict[str, Any]]:
                 raise
             with contextlib.suppress(OSError):  # The machine has joined, even if the member does not get this message.
                 _send(file, {"problem": ""})
-    except (ssl.SSLError, ConnectionResetError, BrokenPipeError):
+    except ssl.SSLError, ConnectionResetError, BrokenPipeError:
         raise ShellError(
             f"{token.host} does not take this token; ask for a new one:  crm cluster invite NAME"
         ) from None

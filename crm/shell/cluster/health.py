@@ -1,7 +1,5 @@
 """Implement `crm cluster health`: the verdict of `crm status`, with a fresh look at this node and the fencing."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

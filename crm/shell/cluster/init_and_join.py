@@ -1,7 +1,5 @@
 """Implement `crm cluster init`, `join`, and the commands that prepare a cluster."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -253,7 +251,7 @@ def run_afterwards(shell: Shell, config: str, only_files: bool) -> Callable[[], 
         before = service.register()
         try:
             bring_up(shell, config)
-        except (ShellError, KeyboardInterrupt):
+        except ShellError, KeyboardInterrupt:
             service.withdraw(before)
             raise
 
@@ -266,7 +264,7 @@ def _service_kept() -> Iterator[None]:
     running = not service.why_not() and service.is_active()
     try:
         yield
-    except (ShellError, KeyboardInterrupt):
+    except ShellError, KeyboardInterrupt:
         if running and not service.is_active():
             service.start()
         raise

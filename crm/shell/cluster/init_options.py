@@ -1,7 +1,5 @@
 """Options of `crm cluster init`."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Define `crm cluster install`."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -4,8 +4,6 @@ A command of several steps would do harm if it ended between two of them. For ex
 `crm cluster restart`. So such a command continues when its terminal is closed, or when its output cannot be written.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

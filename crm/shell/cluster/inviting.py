@@ -1,8 +1,6 @@
 """Implement `crm cluster invite`: wait on a member for a machine that joins with a token, and give it the configuration
 and the keys."""
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Define the level `cluster`, and the options and colours that its commands share."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated, Final

@@ -1,8 +1,6 @@
 """Describe the state of the links for `crm cluster links`, and the progress of a key rotation for `crm cluster
 rotate-key`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

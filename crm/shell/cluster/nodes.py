@@ -1,7 +1,5 @@
 """Implement `crm cluster add`, `remove` and `rename`: change the nodes of a running cluster."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final
 
 import typer

@@ -6,8 +6,6 @@ arithmetic of the daemons. The consequences of a verdict depend on two options o
 fencing.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

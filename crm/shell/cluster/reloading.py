@@ -1,7 +1,5 @@
 """Implement `crm cluster reload`: bring changed timers and links into force on all nodes while the services run."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated, Any
 

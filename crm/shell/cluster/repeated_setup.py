@@ -4,8 +4,6 @@
 once, so a node remembers the digest of the token with which it has joined.
 """
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -13,8 +13,6 @@ configuration (`crm.cib.records.updates`), so they survive every restart, and `-
 is done only if its command has ended without an error.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

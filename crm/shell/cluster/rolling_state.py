@@ -7,8 +7,6 @@ The process renews a private node attribute while it lives. Another one takes ov
 Each write also checks that the update still belongs to this process.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 import time

@@ -6,8 +6,6 @@ services leave, the command runs, the node reboots, and the services may return.
 rebooted is not rebooted again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import Protocol

@@ -4,8 +4,6 @@ The certificates of remote nodes, guests and containers follow from the key. The
 be made. The cluster fences a machine to which it cannot connect again, so the command asks first.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

@@ -5,8 +5,6 @@ The layout is that of Pacemaker's `cibsecret`: FOLDER/RESOURCE/PARAMETER, and be
 of the value.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -39,7 +37,7 @@ def read(cib: etree._Element, value_of: Callable[[str, str], str]) -> tuple[Secr
     for resource, name in referred_to(cib):
         try:
             found.setdefault(resource, {})[name] = value_of(resource, name)
-        except (ApiError, OSError):
+        except ApiError, OSError:
             missing.append(f"{resource} {name}")
     return found, missing
 

@@ -5,8 +5,6 @@ is in a folder that only the installation knows. `register` then writes a unit f
 that somebody else wrote is not changed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.resources
 import os

@@ -1,7 +1,5 @@
 """Implement `crm cluster serve-alone`."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated
 

@@ -4,8 +4,6 @@ Everything is checked before anything is written. If a later step fails, the fil
 complete new configuration or its old one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import tempfile
@@ -409,7 +407,7 @@ def _first_state(config: configuration.Config, electorate: Mapping[str, Any] | N
         if config.this_node in electorate["current"]["members"]:
             return []
         text = newcomers_state(dict(electorate), from_document(config.to_document()))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise ShellError("the member does not say whose votes count; does it have the same version of Vigil?") from None
     return [File(place, text, 0o600)]
 

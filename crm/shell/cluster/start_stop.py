@@ -2,8 +2,6 @@
 node's daemons.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Annotated
 

@@ -4,8 +4,6 @@ All services stop in their order while all nodes are members. Then the nodes lea
 fenced. The services stay stopped (`stop-all-resources`) until `start --all` finds all nodes online again.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

@@ -2,8 +2,6 @@
 installed version and the running one, and `renew-keepers` replaces what has run on with the old code.
 """
 
-from __future__ import annotations
-
 import bz2
 import json
 import os
@@ -118,7 +116,7 @@ def _events_folder(shell: Shell) -> Path:
     run_dir = shell.run_dir or os.environ.get("VIGIL_RUN_DIR") or "/run/vigil"
     try:
         folder = json.loads((Path(run_dir) / "resolved.json").read_text(encoding="utf-8"))["events"]["folder"]
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         folder = ""
     return Path(folder) if folder else policy_inputs.folder(shell).parent / "events"
 

@@ -1,8 +1,6 @@
 """Implement `crm cluster quorum` and `expected-votes`: show the votes, predict the quorum after failures, and let the
 administrator override it."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any, Final

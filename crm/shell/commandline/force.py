@@ -4,8 +4,6 @@ A command that has its own option `--force` keeps it. For all others the option 
 for this one command.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 import typer

@@ -4,8 +4,6 @@ The first screen of `crm` itself, 80 columns by 24 lines, has the five commands 
 command that no group names appears in the last one, so a new command is never missing.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from typer.core import TyperGroup

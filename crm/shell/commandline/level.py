@@ -5,8 +5,6 @@ Commands have short forms (`crm.shell.commandline.shorthand`) and older names. C
 have say what to use instead (`crm.shell.commandline.replaced_commands`).
 """
 
-from __future__ import annotations
-
 import importlib
 from typing import Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """List the top levels with their modules. The prompt needs this list first, so this module imports nothing slow."""
 
-from __future__ import annotations
-
 from typing import Final
 
 LEVELS: Final[dict[str, str]] = {

@@ -3,8 +3,6 @@
 They hold for one run. Other preferences are environment variables (EDITOR, NO_COLOR).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ Any other command refuses. A listed command may write only through the shell's s
 Every command also accepts `--preview` at its end, since some of them would ignore it as an unknown option.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ While the command runs, the reason is in an environment variable. So every clien
 programs that the command starts.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Annotated, Any
 

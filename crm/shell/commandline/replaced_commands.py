@@ -1,7 +1,5 @@
 """Say what to use instead of commands of crmsh that Vigil does not have. The commands and their help print it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _ADDRESSES: Final = "the nodes and links are in vigil.toml of each node; "

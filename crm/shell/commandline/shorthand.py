@@ -4,8 +4,6 @@ A short form has the first letter of the command and only letters of it, in thei
 exactly one command, that command is meant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -3,8 +3,6 @@
 A section has the keyword as its heading. It begins with one sentence, then has the syntax, and ends with an example.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 

@@ -6,8 +6,6 @@ crm [options] LEVEL COMMAND ...    one command; exit code 0, 1 (it failed) or 2 
 crm -f FILE                        the commands of a file, one a line, until one fails
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

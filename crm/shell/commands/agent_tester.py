@@ -1,7 +1,5 @@
 """Implement `crm ra new`, `crm ra lint` and `crm ra test` for authors of agents. They work without a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

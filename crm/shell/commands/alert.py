@@ -1,7 +1,5 @@
 """Implement `crm alert`: send messages about the health to a chat, a phone or a mailbox."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Implement `crm assist`: create configurations that need several objects in one step."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Implement `crm availability`: show how long each service was down in each month, and why."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Implement `crm cib`: try changes on shadows (copies of the CIB), list earlier versions of the configuration, and go
 back to one."""
 
-from __future__ import annotations
-
 import os
 from contextlib import closing
 from itertools import count

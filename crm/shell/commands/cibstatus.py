@@ -5,8 +5,6 @@ The commands change a copy of the status that only this shell has. As a one-shot
 In the interactive shell the changes add up: `run` and `simulate` print the answer, `load live` starts again.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from pathlib import Path

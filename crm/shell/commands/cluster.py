@@ -1,7 +1,5 @@
 """Collect the commands of `crm cluster` from crm/shell/cluster. Help lists them in the order of these imports."""
 
-from __future__ import annotations
-
 from crm.shell.cluster import init_and_join
 
 # isort: split

@@ -5,8 +5,6 @@ Leaving the level asks whether to commit.
 In both cases the result is checked first. Errors that the edit adds prevent the commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import asdict
 from pathlib import Path

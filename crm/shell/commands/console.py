@@ -1,7 +1,5 @@
 """Implement `crm console`: print a link that logs the user in to the web console."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """Implement `crm data`: look after the volumes of `crm protect --data`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Annotated, Any

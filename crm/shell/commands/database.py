@@ -1,7 +1,5 @@
 """Implement `crm database`: look after the copies of `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Implement `crm drill`."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated, Final
 

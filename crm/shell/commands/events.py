@@ -1,7 +1,5 @@
 """Implement `crm events`: show what happened in the cluster, in order, with causes and effects."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

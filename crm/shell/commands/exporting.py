@@ -1,7 +1,5 @@
 """Implement `crm export`: write this cluster's configuration as a corosync.conf and a CIB for Pacemaker."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Implement `crm fencing`: set up, check and test fencing, and show what was fenced."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any, Final, cast

@@ -1,7 +1,5 @@
 """Implement `crm files`: list, restore and discard the files that mirrored folders keep."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator, Mapping

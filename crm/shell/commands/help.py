@@ -5,8 +5,6 @@ Both get the command's help, and then the manual's hits. For a command of crmsh 
 what to use instead.
 """
 
-from __future__ import annotations
-
 import shutil
 from typing import Annotated, Final
 

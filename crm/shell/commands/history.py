@@ -1,7 +1,5 @@
 """Implement `crm history`: show past events with the commands of crmsh. The records are those of `crm events`."""
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The command prints the result, and does not change the cluster.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

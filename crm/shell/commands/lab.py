@@ -1,7 +1,5 @@
 """Implement `crm lab`: clusters on this machine, to learn, to rehearse, and to test failures."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import subprocess

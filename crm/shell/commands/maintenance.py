@@ -1,8 +1,6 @@
 """Implement `crm maintenance`: let the cluster leave everything, one resource or one node alone, and preview what
 happens when that ends."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Implement `crm node`: put nodes on standby or into maintenance, fence them, and edit their attributes."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable
 from functools import partial

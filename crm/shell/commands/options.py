@@ -1,7 +1,5 @@
 """Implement `crm options`: explain every option of the cluster, of resources, clones, groups, operations and alerts."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Mapping
 from typing import Annotated, Final

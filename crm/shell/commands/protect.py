@@ -1,7 +1,5 @@
 """Implement `crm protect`."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Implement `crm ra`: list the available agents, and show their descriptions."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import Annotated, Final
 

@@ -1,8 +1,6 @@
 """Implement `crm rehearse`: say what each possible fault of a node, a resource, the tie-breaker or the network would do
 to the services."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

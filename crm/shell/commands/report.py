@@ -1,7 +1,5 @@
 """Implement `crm report`: collect everything that support needs in one archive. `crm_report` does the work."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Implement `crm resource`: start, stop, move and watch resources."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Implement `crm script`: wizards that set up common services with a few parameters."""
 
-from __future__ import annotations
-
 import json as json_module
 from typing import Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """Implement `crm site`: manage tickets, which decide at which of several sites a service runs."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import TYPE_CHECKING, Annotated, Final
 

@@ -1,7 +1,5 @@
 """Implement `crm status`: show the whole cluster, as a drawing on a terminal, or in crm_mon's format in a pipe."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING, Annotated, Final

@@ -1,7 +1,5 @@
 """Implement `crm takeover`: change from Pacemaker or keepalived to Vigil, and back, while the services continue."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

@@ -4,8 +4,6 @@ Each configuration is kept in a file `~/.config/vigil/templates/NAME`. It has th
 PARAMETER VALUE` for each parameter.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Final
 

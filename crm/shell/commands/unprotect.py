@@ -1,7 +1,5 @@
 """Implement `crm unprotect`."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Implement `crm verify`: check the configuration, and say what the cluster is about to do."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

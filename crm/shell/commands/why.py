@@ -1,7 +1,5 @@
 """Implement `crm why`: explain the cluster's decisions, and how to change them."""
 
-from __future__ import annotations
-
 import bz2
 import re
 import time

@@ -7,8 +7,6 @@ do the same, and take the time of an interpreter's start. The resource agents ge
 installation.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex
@@ -55,7 +53,7 @@ def _compiled(source: Path) -> bytes | None:
         try:
             subprocess.run([*compiler, *flags, "-o", program, source], check=True)
             return program.read_bytes()
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             sys.stderr.write(f"{compiler[0]} is missing or has failed: Python does the work of {source.name}, slower\n")
             return None
 

@@ -7,8 +7,6 @@ Rights are never copied. User, capabilities, namespaces, root folder and securit
 are not, `Unlike` is raised, and the command runs in the calling process, which is slower.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import resource
@@ -139,7 +137,7 @@ def _text(pid: int, name: str) -> str:
             return b"".join(iter(lambda: os.read(descriptor, 4096), b"")).decode(errors="replace")
         finally:
             os.close(descriptor)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""
     except OSError:
         if name.startswith("attr/"):  # no security module

@@ -20,8 +20,6 @@ waits until the client sends `G`. So no command runs twice.
               no answer       the client runs the command itself
 """
 
-from __future__ import annotations
-
 import _signal  # type: ignore[import-not-found] # the C module, as `_socket`: their wrappers cost 8 ms
 import _socket
 import os

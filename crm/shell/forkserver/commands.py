@@ -1,7 +1,5 @@
 """Lists Vigil's commands, and decides which calls may run in the warm process."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

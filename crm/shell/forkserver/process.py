@@ -15,8 +15,6 @@ Most of a short command's time goes to copying pages of memory after the fork. P
 reads, because it counts references. So this code avoids reading many objects, such as the names of all modules.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import gc

@@ -1,7 +1,5 @@
 """Notices when a file of a loaded module has changed, for example by an upgrade."""
 
-from __future__ import annotations
-
 import os
 from array import array
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Adds the files of `layout` to the folder from which a package is built:  python -m crm.shell.installation FOLDER"""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -4,8 +4,6 @@ Theory of operation. The packages and `crm cluster install` both take this list,
 same paths. Units, agents and commands are found in the installation: a new one needs no entry here.
 """
 
-from __future__ import annotations
-
 import gzip
 import re
 import shlex

@@ -4,8 +4,6 @@ Theory of operation. The files are those of `layout`, and the scripts are those 
 has the package is left to its package manager. vigild is never restarted here, because that would move resources.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

@@ -5,8 +5,6 @@ neither replaced nor removed. The record names a content before its file is writ
 repeated, also by another version.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -83,7 +81,7 @@ def _read(record: Path) -> dict[Path, list[str]]:
         return {Path(path): list(digests) for path, digests in json.loads(record.read_bytes()).items()}
     except FileNotFoundError:
         return {}
-    except (ValueError, AttributeError, TypeError):
+    except ValueError, AttributeError, TypeError:
         raise InstallationError(f"{record} is damaged: remove it, and type  crm cluster install") from None
 
 

@@ -4,8 +4,6 @@ Browsers cannot reach the networks of the nodes. So each node has a port on 127.
 its `vigil-console`. The relay is a process of its own, and ends with the lab's keeper.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

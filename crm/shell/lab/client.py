@@ -1,7 +1,5 @@
 """Send requests of `crm lab` and the tests to a lab's keeper. Request and answer are one JSON line each."""
 
-from __future__ import annotations
-
 import json
 import socket
 from typing import Any
@@ -21,7 +19,7 @@ def ask(lab: Lab, do: str, **parameters: Any) -> dict[str, Any]:
             sock.sendall(request)
             with sock.makefile("rb") as stream:
                 line = stream.readline()
-    except (FileNotFoundError, ConnectionRefusedError):
+    except FileNotFoundError, ConnectionRefusedError:
         raise LabError(f"lab {lab.name!r} is not running (crm lab down --name {lab.name} clears it away)") from None
     except OSError as error:
         raise LabError(f"the keeper of lab {lab.name!r} does not answer: {error}") from None

@@ -3,8 +3,6 @@
 Every function raises LabError with a sentence for the user if it cannot do its work.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import secrets
@@ -217,7 +215,7 @@ def _keeper_pid(folder: Path) -> int | None:
     """Return the keeper's process id if that process is still this lab's keeper."""
     try:
         pid = int((folder / "keeper.pid").read_text(encoding="ascii"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return pid if str(folder).encode() in _words(pid).split(b"\0") else None
 

@@ -4,8 +4,6 @@ The settings come from the functions that `crm cluster init` uses, so a lab beha
 lists each setting that differs, and a test compares that list with the files.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import asdict, replace
 from pathlib import Path

@@ -5,8 +5,6 @@ of a lab have sessions of their own, so all loops of one session would count as 
 its own session. A signal from the terminal does not reach it there, so it ends by itself when its parent is gone.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -5,8 +5,6 @@ to the other node, and stayed there when the failed node returned. Failed checks
 marked, but do not count as failures, because everything takes longer on a busy machine.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

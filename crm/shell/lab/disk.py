@@ -13,8 +13,6 @@ This module uses only the standard library, because it runs in the node's proces
 disk (a lab without root), the node only has a few folders of its own, in memory.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import shutil

@@ -5,8 +5,6 @@ root, then inside an unprivileged user namespace. A failure is kept as the reaso
 plain processes.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -10,8 +10,6 @@ kernel removes the network, and every node notices the loss of the keeper. The r
 once. `power-off` first presses the power button, and waits for a clean end.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

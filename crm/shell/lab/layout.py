@@ -21,8 +21,6 @@
 Unix sockets have paths of at most 107 bytes. A lab whose socket paths would be longer is refused.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os

@@ -12,8 +12,6 @@ namespace can briefly outlive its processes, and the kernel would still answer f
 forgets does so after the last process has ended.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ctypes

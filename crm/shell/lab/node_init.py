@@ -9,8 +9,6 @@ With process isolation there are no namespaces. Then this program is only the ro
 subreaper). Every process of the node has VIGIL_LAB_NODE in its environment, by which the keeper finds it.
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import hashlib

@@ -5,8 +5,6 @@ request that exceeds its limit counts as no answer. Times are wall-clock seconds
 daemons' events.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time
@@ -59,7 +57,7 @@ class Probe:
             # wait_for can lose a cancellation that comes together with the result (Python 3.11).
             async with asyncio.timeout(FETCH_LIMIT_S):
                 return await self._fetch()
-        except (OSError, TimeoutError, ValueError):
+        except OSError, TimeoutError, ValueError:
             return None
 
     async def _fetch(self) -> str:

@@ -5,8 +5,6 @@ finds all of them when it cuts the power, and verifies that none is left. The no
 through relays in the keeper (`Relay`), which carry nothing between the parts of a partitioned network.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

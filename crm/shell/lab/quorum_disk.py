@@ -7,8 +7,6 @@ or not at all, while the others go on. Nothing is cached, and nothing is mounted
 The messages are those of Linux's include/uapi/linux/fuse.h, version 7.23.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

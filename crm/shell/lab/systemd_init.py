@@ -6,8 +6,6 @@ empty units for devices, terminals and the cleaning of shared folders. The host'
 basic.target, vigild and the console. A child process stays connected to the keeper and passes on its orders.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -8,8 +8,6 @@ first proves that its descriptor is on a loop device whose backing file is the n
 its file system mounted, and the kernel does not detach a mounted device. So the proof still holds at the call.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import stat

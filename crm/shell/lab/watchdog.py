@@ -6,8 +6,6 @@ With the lines `reset`, `crashdump` and `off`, a node resets itself, as a real m
 at once, and after `off` it stays off.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

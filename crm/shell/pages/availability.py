@@ -1,7 +1,5 @@
 """Format the result of `crm availability`: a table for people, a page for a browser, and JSON for programs."""
 
-from __future__ import annotations
-
 import importlib.resources
 from collections.abc import Iterator
 from datetime import datetime

@@ -1,8 +1,6 @@
 """Write docs/reference/options.md from the tables that the verification uses, so that the page and the checks always
 agree."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.cib import options, values

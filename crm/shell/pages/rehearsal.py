@@ -1,7 +1,5 @@
 """Describe the result of `crm rehearse`: a table of the faults that users would notice, and a page with all of them."""
 
-from __future__ import annotations
-
 import importlib.resources
 from collections.abc import Iterator
 from typing import Final

@@ -6,8 +6,6 @@ ids, nodes and agents). Commands and options come from the tree of commands, arg
 `ShellCompleter` collects the existing names for each completion, and gives the result to prompt_toolkit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -324,7 +322,7 @@ class ShellCompleter(Completer):
         if configuration is None:
             try:
                 configuration = Configuration(shell.session.query_cib())
-            except (ApiError, ShellError):
+            except ApiError, ShellError:
                 # An error must never break the prompt.
                 configuration = None
         return known_of(configuration, self._catalogue)

@@ -1,7 +1,5 @@
 """Run the prompt: read lines with completion and history, and pass them to the walker. Or run a script instead."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -5,8 +5,6 @@ So text also counts as pasted if it continues without a pause after a line's end
 first line runs. Nothing then remains in the terminal for a question, an editor or a pager.
 """
 
-from __future__ import annotations
-
 import re
 import select
 from collections.abc import Iterable, Iterator

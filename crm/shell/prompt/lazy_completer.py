@@ -5,8 +5,6 @@ A completion may run agents to learn their parameters, or ask the cluster. Neith
 loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final

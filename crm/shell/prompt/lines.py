@@ -1,7 +1,5 @@
 """Split a script or a pasted block into commands, and a command into words."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from typing import Final

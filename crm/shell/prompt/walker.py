@@ -6,8 +6,6 @@ leaving the level asks the user; a script commits them.
 `run_text` passes the lines of a script to it, and `run_block` those from the prompt. The first failure ends the run.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Keep the events of a period under a name, in files that `crm events --file` can read."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find the inputs of decisions that this node has kept: `pe-input-N.bz2` and similar files below its state folder."""
 
-from __future__ import annotations
-
 import bz2
 import os
 import re
@@ -26,7 +24,7 @@ def folder(shell: Shell) -> Path:
     try:
         resolved = json.loads((Path(run_dir) / "resolved.json").read_text(encoding="utf-8"))
         return Path(resolved["paths"]["state_dir"]) / "pengine"
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return next((Path(each) for each in PLACES if Path(each).is_dir()), Path(PLACES[0]))
 
 

@@ -1,7 +1,5 @@
 """Find configurations by name: the live one, a shadow, or an earlier version on this node's disk."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from lxml import etree

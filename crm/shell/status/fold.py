@@ -5,8 +5,6 @@ would be more than `FOLD_FROM` lines of resources, all healthy primitives and gr
 the others keep their own. Nothing is left out. `--full` shows a line for each resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final

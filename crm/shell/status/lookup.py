@@ -1,7 +1,5 @@
 """Looks up resources in the cluster's status, for commands that need to know where they run."""
 
-from __future__ import annotations
-
 from crm.admin.verbs import resources as resources_now
 from crm.health.row import Health
 from crm.health.status.model import ResourceStatus, State

@@ -6,8 +6,6 @@ agent and then put notes on lines of their own.
 Glyphs have plain equivalents for terminals without UTF-8.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo

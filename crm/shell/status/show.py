@@ -1,7 +1,5 @@
 """Show the status on a terminal, in a pipe or to a program; once, or again after each event."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -113,5 +111,5 @@ def _listen(session: Session, heard: threading.Event) -> None:
         try:
             for _ in session.subscribe("events"):
                 heard.set()
-        except (ApiError, ShellError):
+        except ApiError, ShellError:
             time.sleep(1)

@@ -3,8 +3,6 @@
 This format is used if the output is no terminal, and with the words of crmsh (`crm status full`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """Tries Vigil's ports while Pacemaker still runs. corosync needs no TCP, so its firewall seldom lets Vigil through."""
 
-from __future__ import annotations
-
 from agents.checks.port_probe import Answer
 from crm.config import Config, for_node
 from crm.shell.cluster import firewall, setup

@@ -8,8 +8,6 @@ crmsh 5 takes the cluster for stopped unless pacemaker.service is active. So a u
 hides Pacemaker's own unit, which therefore cannot start beside Vigil.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -7,8 +7,6 @@ any moment. If both run, keepalived decides and Vigil only observes. keepalived 
 (`crm.workflows.migration.keepalived.agreement`). It starts again if its end changes anything.
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Sequence

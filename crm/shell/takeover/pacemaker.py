@@ -1,7 +1,5 @@
 """Controls a running Pacemaker cluster with its own commands in /usr/sbin, independent of PATH."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -1,7 +1,5 @@
 """Plans the takeover of a Pacemaker cluster: Vigil's configuration for it, and the differences."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Names the programs of this machine that use Pacemaker, and says which of them will not follow to Vigil."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

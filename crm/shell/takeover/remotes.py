@@ -6,8 +6,6 @@ time. So `attach` begins with a phase in which the cluster manages only the conn
 maintenance. Each remote node then reports what it runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ A configuration has neither. Without them, the other cluster manager would stop 
 demote promoted ones.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 

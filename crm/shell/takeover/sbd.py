@@ -5,8 +5,6 @@ SBD's own daemon stops with corosync (`PartOf=corosync.service`). Then no progra
 whether a node reads its messages, and `vigil-sbd` replaces the daemon on every node.
 """
 
-from __future__ import annotations
-
 import subprocess
 from typing import Final
 

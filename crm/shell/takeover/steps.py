@@ -1,7 +1,5 @@
 """The steps of a takeover. They share data in a folder that the operator copies to every node."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import time
@@ -137,7 +135,7 @@ def switch(shell: Shell, folder: Path, node: str) -> str:
                 sbd.take_over()
             before = service.register()
             bring_up(shell, CONFIG)
-        except (ShellError, KeyboardInterrupt):
+        except ShellError, KeyboardInterrupt:
             if before is not None:
                 service.withdraw(before)
             if pills:
@@ -302,14 +300,14 @@ def _state(folder: Path, missing: dict[str, Any] | None = None) -> dict[str, Any
     """
     try:
         return dict(json.loads((folder / STATE).read_text(encoding="utf-8")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return missing or {"tickets": {}, "attributes": {}, "changes": {}}
 
 
 def _ran(folder: Path) -> dict[str, list[str]]:
     try:
         return dict(json.loads((folder / RAN).read_text(encoding="utf-8")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise ShellError(
             f"{folder} is not what  crm takeover detach  has written; copy that folder to this node"
         ) from None

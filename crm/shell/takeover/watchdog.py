@@ -6,8 +6,6 @@ without SBD, while the others still have quorum. Only then do the nodes change. 
 does what SBD did. It has the same rule, so on the way back all nodes leave Vigil together.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

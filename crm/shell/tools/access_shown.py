@@ -5,8 +5,6 @@ colour, every element has the colour of its permission. With namespaces, for pro
 These are pure functions. They evaluate the lists in the whole document, whatever part of it is shown.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

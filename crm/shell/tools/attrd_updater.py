@@ -5,8 +5,6 @@ delay ends, and are then written together. A query sees them at once. All nodes 
 never has it.
 """
 
-from __future__ import annotations
-
 import sys
 
 from crm.admin.verbs import attributes

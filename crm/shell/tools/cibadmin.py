@@ -4,8 +4,6 @@ The options select an operation and a part of the CIB. The daemon checks and exe
 The result of a query is printed unchanged.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """`cibsecret`: keeps passwords of resources out of the CIB."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Connects commands to the cluster (see `crm.admin.verbs.target`), and reads times in options."""
 
-from __future__ import annotations
-
 import sys
 
 from crm.admin.verbs.target import attribute_node as attribute_node

@@ -13,8 +13,6 @@ required value, "[NAME]" for an optional one. `short` may have several letters w
 first. Rows with an empty help are accepted but not shown.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import sys

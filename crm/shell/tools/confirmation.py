@@ -5,8 +5,6 @@ waits. So a command asks only at a terminal. `--force` answers with yes. Agents 
 it loads the commands only when it needs them.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -3,8 +3,6 @@
 These are the members, and whether the cluster still waits for nodes (`wait_for_all`).
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """`corosync-quorumtool`: shows the votes of the cluster in corosync's format, for pcs and scripts."""
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import TYPE_CHECKING, Final

@@ -7,8 +7,6 @@ transient values. All others are name-value pairs in the CIB. An existing pair i
 where Pacemaker's tools would store it, with the same id.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

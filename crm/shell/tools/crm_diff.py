@@ -3,8 +3,6 @@
 Exit codes: 0 when both are the same, 1 when they differ.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

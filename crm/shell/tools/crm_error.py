@@ -1,7 +1,5 @@
 """`crm_error`: explains the exit code of a command or an error code from a log."""
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

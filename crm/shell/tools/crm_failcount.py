@@ -4,8 +4,6 @@ The count is the sum of the fail counts of all operations of the resource. Each 
 Deleting the count also clears the failures in the history, like `crm_resource --cleanup`.
 """
 
-from __future__ import annotations
-
 import sys
 
 from crm.admin.verbs import attributes

@@ -1,7 +1,5 @@
 """`crm_master`: the older name of `crm_attribute --promotion`, which many agents still call."""
 
-from __future__ import annotations
-
 import sys
 
 from crm.shell.tools import confirmation, crm_attribute

@@ -3,8 +3,6 @@
 The sections are made by `crm.admin.verbs.overview`. For people at a terminal there is `crm status`.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from importlib.metadata import version

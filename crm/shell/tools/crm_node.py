@@ -1,7 +1,5 @@
 """`crm_node`: shows this node's name and id, and the other nodes."""
 
-from __future__ import annotations
-
 import os
 import sys
 

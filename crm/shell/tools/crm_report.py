@@ -3,8 +3,6 @@
 It has the events, logs and decisions of all members. The files of `--logfile` are collected from this node only.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

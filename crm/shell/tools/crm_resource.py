@@ -4,8 +4,6 @@ This module handles only the options. Each group of commands is a module of `crm
 on demand.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 

@@ -4,8 +4,6 @@ As in Pacemaker, it supports rules with one date expression. The exit code is th
 expired, 111 not yet in effect.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 `crm cib` uses the same files and names, and is easier for people.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -5,8 +5,6 @@ texts. `crm.policy.inject` changes the CIB, the policy engine schedules it, and 
 execution. Slow imports wait until the options are checked.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import gc

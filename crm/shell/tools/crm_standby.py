@@ -1,7 +1,5 @@
 """`crm_standby`: queries, sets or clears the standby mode of a node."""
 
-from __future__ import annotations
-
 import sys
 
 from crm.admin.verbs import attributes

@@ -2,8 +2,6 @@
 booth.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

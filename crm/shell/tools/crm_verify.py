@@ -4,8 +4,6 @@ Errors make the exit code 78 (invalid configuration). Warnings are shown with -V
 this command with -VV, and prints them as errors.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """`crmadmin`: shows the DC, the state of a node's controller, and the nodes."""
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -4,8 +4,6 @@
 (dlm_stonith(8)). It runs the agent again after a failure, and kills it if the node returns without locks.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import syslog

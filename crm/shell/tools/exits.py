@@ -5,8 +5,6 @@ Scripts and agents distinguish a missing object (105) from a missing connection 
 has its exit code here, in one place.
 """
 
-from __future__ import annotations
-
 from agents.common.ipc import errors
 from crm.admin.verbs import problems
 

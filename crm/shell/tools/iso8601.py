@@ -1,7 +1,5 @@
 """`iso8601`: converts dates, periods and durations, as rules understand them, to other forms."""
 
-from __future__ import annotations
-
 import sys
 import time
 from datetime import UTC, datetime, timedelta, timezone

@@ -5,8 +5,6 @@ for each operation that has ended since, with the environment (`CRM_notify_...`)
 first look reports nothing. Alerts (docs/guide/alerts.md) do the same without delay, and on every node.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`--list-options`: lists all options as text, or as XML in the format of an agent's metadata."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 It starts nothing, since `vigild` is the daemon. `--shutdown` makes this node leave the cluster and ends its daemons.
 """
 
-from __future__ import annotations
-
 import sys
 
 from crm.admin.verbs.xmltext import element

@@ -1,7 +1,5 @@
 """`crm_simulate --output-as=xml`: prints the result of a simulation as XML, in the format of Pacemaker's API 2.25."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

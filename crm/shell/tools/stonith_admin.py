@@ -5,8 +5,6 @@ levels that are registered with this command exist until the last member that kn
 the configuration.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

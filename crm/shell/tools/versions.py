@@ -1,7 +1,5 @@
 """Says which Pacemaker the commands stand in for. Agents and clients choose their options by this version."""
 
-from __future__ import annotations
-
 from importlib.metadata import version
 from typing import Final
 

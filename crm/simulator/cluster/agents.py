@@ -7,8 +7,6 @@ one moment, and its result is known later. A failed start may have started the r
 stopped it. The seed determines all of this.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ nodes can only learn it by asking. It changes when an agent has its effect, when
 power fails. It does not depend on the cluster's data. A loss of power empties RUN_DIR, but not STATE_DIR.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil

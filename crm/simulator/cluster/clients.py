@@ -5,8 +5,6 @@ A client talks to the crm of one machine, like a process there. If that crm dies
 that was confirmed to a client becomes a `Promise`, which is checked at the end.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 Each edit takes the first configuration of a run, and returns another one. `crm.simulator.cluster.editing` loads it.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace

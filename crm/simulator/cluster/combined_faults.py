@@ -14,8 +14,6 @@ the service for a moment. For the same reason a fenced machine is repaired as it
 bring the service back at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import IntEnum
 from ipaddress import IPv4Network

@@ -1,7 +1,5 @@
 """Runs seeds of the scopes with whole clusters. Prints each failed seed, and then the totals."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

@@ -3,8 +3,6 @@
 `Configuration` also tells the checkers the kind of each resource.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import dataclass, field

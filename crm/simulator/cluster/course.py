@@ -10,8 +10,6 @@ these numbers affect where other resources run. Pacemaker makes the same decisio
 simulator triggers the recheck at once, and the cluster must then be idle.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import tempfile

@@ -3,8 +3,6 @@
 The policy engine runs in the same process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import Callable

@@ -4,8 +4,6 @@ So a new kind of fault, or one more question to an agent, leaves the configurati
 unchanged.
 """
 
-from __future__ import annotations
-
 import random
 
 

@@ -9,8 +9,6 @@ The rules of `watch` hold, with two exceptions. The order within an edited group
 between the versions of the configuration. And a resource that was once cloned to every node may run twice from then on.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final

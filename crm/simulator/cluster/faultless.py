@@ -7,8 +7,6 @@
 Runs with faults cannot check these rules. There, breaking one of them may be the right answer to a fault.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from lxml import etree

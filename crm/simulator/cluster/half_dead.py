@@ -11,8 +11,6 @@ fault in a calm cluster, for which these rules must hold:
 Then several faults come and go together, beside crashes. Only the checkers of all scopes judge that.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import fields, replace

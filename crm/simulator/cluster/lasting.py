@@ -5,8 +5,6 @@ So some seeds have one fault that begins near the end of the storm and stays. Th
 settle. Only then is the fault repaired, and the whole cluster must settle again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 Bytes that were written can be read even after their writer has ended. Only then does the reader notice the end.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

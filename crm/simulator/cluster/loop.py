@@ -10,8 +10,6 @@ Callbacks of a killed process never run again, and nothing is cleaned up, as in 
 wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

@@ -12,8 +12,6 @@ The person keeps away from what the cluster cannot see: nodes with `resource-dis
 monitor that vanish outside maintenance.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

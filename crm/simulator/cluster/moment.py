@@ -1,7 +1,5 @@
 """The moments at which a fault is most likely to reveal a mistake."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -2,8 +2,6 @@
 checker must notice it.
 """
 
-from __future__ import annotations
-
 import random
 from contextlib import AbstractContextManager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Compares each decision about a small change with the decision about the whole CIB."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from lxml import etree

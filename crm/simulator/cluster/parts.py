@@ -14,8 +14,6 @@ An operator waits until something is in progress (`Moment`), and then gives any 
 in maintenance: its resources continue while its daemons are stopped, and other nodes get commands meanwhile.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The probes of a simulated machine. It has one interface for clients, a disk, and a mount with the programs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 None of them may break a rule of `watch`. So `on-fail=ignore` and `requires=nothing` are not among them.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from typing import Final

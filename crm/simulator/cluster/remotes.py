@@ -13,8 +13,6 @@ network is cut for a while. The network is cut for long only if the machine runs
 shows whether the cluster waits for the fencing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

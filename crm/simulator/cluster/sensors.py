@@ -4,8 +4,6 @@ Their start and each monitor set the attribute, and their stop deletes it. The p
 machine reaches the target of the ping tie-breaker, because most sites use their router for both.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import TYPE_CHECKING, Final
 

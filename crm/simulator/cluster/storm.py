@@ -9,8 +9,6 @@ Some faults are an *ambush*. They wait for a moment at which a broken rule would
 between the effect and the end of an agent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Final
 

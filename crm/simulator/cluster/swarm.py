@@ -2,8 +2,6 @@
 switches and clients.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from dataclasses import dataclass, fields, replace

@@ -1,7 +1,5 @@
 """Draws the clusters of the scope `tie-breaker`: two nodes and a ping node, for the statements alone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -18,8 +18,6 @@
 - A change that was confirmed to a client exists at the end. `Promise` defines this for each kind of change.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -6,8 +6,6 @@ Only a clean end stops it. Messaging's own core (`messaging.watchdog.core`) deci
 the daemon. The daemon's code also computes when the others may assume that a lost node was reset.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

@@ -5,8 +5,6 @@ machine also has a crm process on a `VirtualLoop`, which uses messaging's own cl
 processes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Collection, Iterable

@@ -1,7 +1,5 @@
 """Finds the service that a name means, where it serves, and what keeps it from a node."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ banned, too. The user's own constraints are never changed.
 The drill renews the constraints while it lives. After its death they end within `LASTS_S`, and the DC removes them.
 """
 
-from __future__ import annotations
-
 import time
 from copy import deepcopy
 from dataclasses import dataclass, replace

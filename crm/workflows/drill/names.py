@@ -1,7 +1,5 @@
 """Judges the DNS names of a service after a move. Clients follow only when the servers do, and the TTL has passed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

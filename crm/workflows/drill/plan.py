@@ -1,7 +1,5 @@
 """Plans a drill: the spares, what each move costs, and the questions. It changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

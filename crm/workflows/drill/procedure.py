@@ -8,8 +8,6 @@ The cluster counts a failed start as fatal for its node. The drill forgets the f
 spares, so that a repaired spare takes over again. A note on the node keeps the fault in the status instead.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -5,8 +5,6 @@ host name. So each question is first tried where the service runs now. A spare h
 there. `crm.health.proof` judges whether those are enough.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """The result of a drill, as values and as sentences."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any

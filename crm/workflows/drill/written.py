@@ -1,7 +1,5 @@
 """Finds out what a drill has left on its nodes. A service that answers without its data has not passed."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final

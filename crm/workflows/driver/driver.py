@@ -10,8 +10,6 @@ both the cluster and the machine could start a service.
 The error then says what was undone, what stays, and which command goes on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from enum import Enum, auto
@@ -122,7 +120,7 @@ class _Course:
         try:
             cib = read(self._run.target)
             self._work.edit(wanted := deepcopy(cib))
-        except (ApiError, ConfigurationError):
+        except ApiError, ConfigurationError:
             return False
         return not difference.steps(cib, wanted)
 

@@ -1,7 +1,5 @@
 """The plan of work on the nodes: actions, then one edit of the configuration, then a proof."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

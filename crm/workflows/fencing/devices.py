@@ -1,7 +1,5 @@
 """Plans the ways in which each node has a device of its own: a plug, a controller, or its place on a hypervisor."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -4,8 +4,6 @@ output.
 The daemon runs this as a process, because a disk may hang. Each step can be repeated. No step overwrites data.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Checks a request against the machines and the configuration, and returns its plan. Nothing is changed."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

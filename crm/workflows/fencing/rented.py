@@ -4,8 +4,6 @@ Each node finds its own server at the provider, so names do not matter. The cred
 nodes' secrets, and is never a part of the configuration.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial

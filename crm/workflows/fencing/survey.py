@@ -1,7 +1,5 @@
 """Asks the machines of a cluster what they have, and says which ways to fence can work on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ The timeouts are a matter of availability, not of safety. The others always wait
 (`messaging.watchdog.core`, `fencing.poison.times`), and a device that cannot count so fast is refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

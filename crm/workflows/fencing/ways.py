@@ -1,7 +1,5 @@
 """The ways to fence that the set-up knows, and what a person has to say for each."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

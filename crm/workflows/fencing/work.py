@@ -1,7 +1,5 @@
 """The work of a set-up: prepare the machines, test them, commit, and report the time of a recovery."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -11,8 +11,6 @@ After an error, `home` gets its units back. Without a `home`, each node does. Af
 run than before.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Writes the user's test of the settings, which is a meta-attribute of the whole service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The nodes get the unit before the commit, which adds it as the last member of the group. So no other member restarts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Recognizes the units of databases. `crm protect` moves a unit without its data, so a wizard is usually the way."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Final

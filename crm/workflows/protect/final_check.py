@@ -1,7 +1,5 @@
 """Asks a protected service at its address, and finds what is still unprotected. It changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ resources that they name, never by their ids. A database stands for its primary 
 A command that names a need describes it completely, and leaves the other needs as they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, replace

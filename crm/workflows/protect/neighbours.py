@@ -5,8 +5,6 @@ neighbour (`agents.services.units.neighbours`) therefore needs a second sign: it
 where the application does not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from agents.services.units.facts import Belongings

@@ -1,7 +1,5 @@
 """Lets the nodes run the steps of `agents.services.units`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@
 something. Vigil's own DNS query shows only who answers.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Judges the cluster and the answers of its nodes. Problems prevent `crm protect`; hazards and differences do not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 

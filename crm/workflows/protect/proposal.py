@@ -10,8 +10,6 @@ nodes can have one. If they cannot, the mirror is proposed, with the reason. A s
 mirror keeps it, unless a new folder has a store. What belongs to each node is left out (`neighbours`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace

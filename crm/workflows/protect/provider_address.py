@@ -1,7 +1,5 @@
 """The part of the final test for an address that a provider's API moves."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.workflows.driver.plan import Report

@@ -10,8 +10,6 @@ Theory of operation. The cluster stops a deleted resource that it remembers as r
 After an interruption, `crm unprotect` goes on, and `crm protect` goes back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """What a user asks of `crm protect`."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Sequence

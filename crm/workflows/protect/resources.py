@@ -1,7 +1,5 @@
 """Writes the resources of a service. It changes only what the wish is about, so the user's own edits stay."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the resources of a service by their agents and parameters, because users may rename and regroup them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """What the plans of `crm protect` and `crm unprotect` have in common. `crm.workflows.driver` carries them out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

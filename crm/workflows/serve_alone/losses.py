@@ -5,8 +5,6 @@ own record of the copies, and when it has last seen each service. The absent nod
 loss is stated as the worst case, and a keeper that later finds something worse is not overruled.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ covers them all, so each action first looks again: no other node may be back, an
 told. A copy is only chosen if its keeper waits for that. A choice that has had no effect is taken back.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ so its form must stay. That member turns it into the job for its program, and ad
 Every `crm` command loads this module. So the functions import what only the daemon needs.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -97,7 +95,7 @@ def of_name(call: Call) -> Values:
     call.only("node", "step", "resource", "parameters", "password")
     try:
         parameters = {name: str(value) for name, value in json.loads(call.need_text("parameters")).items()}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         raise ApiError(errors.BAD_REQUEST, "parameters: expected a JSON object") from None
     order = {"resource": call.need_text("resource"), "member": call.need_text("node")}
     return {**order, "parameters": parameters, "password": call.text("password") or ""}

@@ -7,8 +7,6 @@ other changes of its program. The shell reads here which methods a preview may c
 Members of earlier releases know the names of methods, questions and steps. None of them may change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """What wizards do on the nodes before their commit, and how they prove the result."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

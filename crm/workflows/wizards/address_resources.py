@@ -1,7 +1,5 @@
 """Says which resource a service's address gets, for `crm protect` and the wizards alike."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

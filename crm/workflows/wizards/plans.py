@@ -3,8 +3,6 @@
 Most wizards only have statements. One for a database first asks all its servers, and prepares them before the commit.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import socket
@@ -144,7 +142,7 @@ def of_statements(cib: _Element, recipe: Recipe, values: Mapping[str, str], mode
     configuration = Configuration(cib)
     try:
         configuration.apply(parse(text), Mode.CREATE)
-    except (ConfigurationError, LanguageError):
+    except ConfigurationError, LanguageError:
         return _writing(recipe, values, text, mode)  # The commit has the place of each problem.
     before, after = _addresses(cib), _addresses(configuration.root)
     for name, ip in before.items():

@@ -1,7 +1,5 @@
 """Says whether the database of a wizard serves its clients, and has its standbys."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ the place of a value. A part in `[[ ]]` is only used if all its parameters have 
 Further recipes are `*.recipe` files in the folders that `--scriptdir` names.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Mapping

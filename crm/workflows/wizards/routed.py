@@ -3,8 +3,6 @@
 All routed addresses of a cluster share one clone of `ocf:vigil:Routing`. The first address brings it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

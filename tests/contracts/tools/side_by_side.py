@@ -13,8 +13,6 @@ Compared are the exit code, the effect on all files, printed XML, and the text o
 errors and changes are for people, and are not compared.
 """
 
-from __future__ import annotations
-
 import contextlib
 import difflib
 import io

@@ -1,7 +1,5 @@
 """Vigil's commands do what Debian's Pacemaker does, except for the table of differences in the manual."""
 
-from __future__ import annotations
-
 import functools
 import gzip
 import re

@@ -1,7 +1,5 @@
 """Types docs/recipes/applications.md for real applications, and checks its promises with their own protocols."""
 
-from __future__ import annotations
-
 import os
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The cron jobs of a packaged application run only on its node, with Debian's cron and dpkg."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The writes of real containers are attributed to their service, under a name that an administrator can use."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

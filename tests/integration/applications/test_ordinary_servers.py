@@ -1,7 +1,5 @@
 """The tutorial and the site's recipe on a server like Ubuntu's and one like RHEL's, whose firewalls begin closed."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import re

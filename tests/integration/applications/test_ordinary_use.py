@@ -1,7 +1,5 @@
 """Ordinary use, with logrotate, raises no needless finding. All applications of the suite share two nodes."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Protects applications of which Vigil knows nothing, with only `--as-proposed` and the remedies that it prints."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The web console in a real browser, in front of a real lab. One lab and one browser for all tests."""
 
-from __future__ import annotations
-
 import re
 import socket
 import time

@@ -1,7 +1,5 @@
 """The console gives a running unit a probe port and a DNS name."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

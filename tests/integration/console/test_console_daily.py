@@ -1,7 +1,5 @@
 """Daily work in the web console, over HTTPS. After each job the test asks the cluster whether it has happened."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """PostgreSQL is set up and switched over in the browser. Clients that record their writes are the judge."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 

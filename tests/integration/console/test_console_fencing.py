@@ -1,7 +1,5 @@
 """Fencing is set up, and a machine is replaced, in the browser."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """A cluster is built in the browser, beginning with an empty one. After each job the test asks the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import browsing

@@ -1,7 +1,5 @@
 """The manual's site in a browser: from its files, and behind the console's link."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

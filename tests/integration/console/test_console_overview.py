@@ -1,7 +1,5 @@
 """The overview has one row for each service, with eleven and with forty of them."""
 
-from __future__ import annotations
-
 import browsing
 import pytest
 from filling import look

@@ -1,7 +1,5 @@
 """The console protects a running unit, shows its address, and gives it back."""
 
-from __future__ import annotations
-
 import browsing
 import pytest
 from filling import fill, look, press

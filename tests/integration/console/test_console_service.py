@@ -1,7 +1,5 @@
 """The pages of a service and of its nodes, with nginx and its mirrored folder."""
 
-from __future__ import annotations
-
 import re
 
 import browsing

@@ -1,7 +1,5 @@
 """New copies of both databases with the disks and settings of real sites. The servers are real, and there is no lab."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from contextlib import ExitStack, contextmanager

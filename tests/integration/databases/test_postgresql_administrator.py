@@ -1,7 +1,5 @@
 """ocf:vigil:PostgreSQL beside an administrator's own work, with real servers and without a lab."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

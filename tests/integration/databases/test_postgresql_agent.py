@@ -3,8 +3,6 @@
 The judge is the list of rows that were acknowledged. Each test begins and ends with a primary and an entitled standby.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """What ocf:vigil:PostgreSQL does for its parameters and for `crm database`, with real servers and without a lab."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

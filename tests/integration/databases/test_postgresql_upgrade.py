@@ -1,7 +1,5 @@
 """A running database of the agent's first release is upgraded node by node, while clients record their writes."""
 
-from __future__ import annotations
-
 import pytest
 from data_faults.administrator import DATA
 from data_faults.services import SERVICES, postgresql, sh

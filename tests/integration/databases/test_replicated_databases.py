@@ -1,7 +1,5 @@
 """Planned work on real databases loses no acknowledged write. The databases are the judges, not Vigil's status."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

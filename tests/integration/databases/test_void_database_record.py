@@ -1,7 +1,5 @@
 """A PostgreSQL resource is removed, and a saved file brings it back."""
 
-from __future__ import annotations
-
 import pytest
 from conftest import make_labs
 from test_postgresql_agent import TABLE, Pair

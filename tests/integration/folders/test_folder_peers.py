@@ -1,7 +1,5 @@
 """When the source has failed, a spare gets the files that another spare has."""
 
-from __future__ import annotations
-
 import random
 import shutil
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """logrotate runs on a spare, too. Its files raise no warning unless they have content that no source has had."""
 
-from __future__ import annotations
-
 import pytest
 import test_folder_transfers
 from folder_nodes import Node

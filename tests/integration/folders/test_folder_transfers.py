@@ -1,7 +1,5 @@
 """Files travel between a source and its spares, and no version that only one node has is destroyed."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

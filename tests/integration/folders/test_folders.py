@@ -1,7 +1,5 @@
 """`crm protect --folder` on two machines with systemd, and what people do to such a service."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

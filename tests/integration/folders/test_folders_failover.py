@@ -1,7 +1,5 @@
 """Which files serve after a power cut, in whole clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

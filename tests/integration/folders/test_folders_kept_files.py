@@ -1,7 +1,5 @@
 """`crm files`, the end of a mirror's record, and a dynamic user, on two machines with systemd."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

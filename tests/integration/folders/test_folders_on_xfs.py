@@ -1,7 +1,5 @@
 """Copies between XFS and ext4 keep their ACLs. XFS shows root each ACL a second time, under a name of its own."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`crm protect` with real libvirt and podman. The guest counts on its disk, which shows each restart and double run."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The shutdown of a host, with Debian's agents for libvirt and podman."""
 
-from __future__ import annotations
-
 import pytest
 from hosting.hosts import NEEDS, make_hosts
 

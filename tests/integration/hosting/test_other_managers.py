@@ -1,7 +1,5 @@
 """Another manager of a node removes an address, deletes packet rules, upgrades a package or restarts a container."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

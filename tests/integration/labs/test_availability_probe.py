@@ -5,8 +5,6 @@
 
 # ruff: noqa: T201  (the figures of the manual)
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

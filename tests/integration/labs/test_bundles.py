@@ -3,8 +3,6 @@
 The engine is a stand-in; everything else is real.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

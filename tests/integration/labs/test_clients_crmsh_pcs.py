@@ -4,8 +4,6 @@ On the node's own disk, Vigil provides Pacemaker's commands, as on a machine wit
 many commands; pcs is started for each command.
 """
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

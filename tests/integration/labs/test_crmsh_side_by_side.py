@@ -5,8 +5,6 @@ configuration from before it. The comparison ignores generated ids, the order of
 elements.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from dataclasses import dataclass

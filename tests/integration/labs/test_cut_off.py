@@ -4,8 +4,6 @@ The lab's client cannot reach a node that is cut off. So the test reads the addr
 from outside.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 import time

@@ -1,7 +1,5 @@
 """Two real nodes: they form a cluster, keep a resource alive through every death, and lose no acknowledged change."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

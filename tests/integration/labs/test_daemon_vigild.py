@@ -1,7 +1,5 @@
 """vigild alone: it refuses bad configurations, adopts running children, and gives up after repeated deaths."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

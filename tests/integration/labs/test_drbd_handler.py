@@ -1,7 +1,5 @@
 """What DRBD's fence-peer handler relies on, without DRBD: its constraint stays, and `crmadmin` proves life."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The daemons publish what `drbdsetup` says. It is a stand-in here; tests/storage has the real one."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -5,8 +5,6 @@ move. The code of each release comes from the git history. Without that history 
 upgrades are skipped.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ All exercises use the same machines, so each starts in the state that the previo
 nodes.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -3,8 +3,6 @@
 The fencer and its runner are real too.
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The set-up's plan and the fencer with Debian's agents, above imitations that also refuse and are busy."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The examples of docs/reference/fence-devices.md are accepted unchanged, and together pass `crm fencing check`."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

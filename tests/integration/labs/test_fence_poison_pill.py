@@ -2,8 +2,6 @@
 kills the node.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -2,8 +2,6 @@
 emulated by our stand-ins for the commands that they use.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`crm fencing setup` on real nodes, with imitations of plugs that cut the nodes' power."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from conftest import LabCluster

@@ -1,7 +1,5 @@
 """The other ways of `crm fencing setup`, and the mistakes that only a real test finds."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

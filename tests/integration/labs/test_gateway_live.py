@@ -1,7 +1,5 @@
 """An administrator's machine without the cluster's key controls the cluster through its gateways."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

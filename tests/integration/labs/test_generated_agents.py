@@ -1,7 +1,5 @@
 """The agents of `crm ra new` and of the manual go through a move, a restart in maintenance and a power cut."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A guest in a lab: a machine that a resource switches on and off, and that runs cluster services while it is on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

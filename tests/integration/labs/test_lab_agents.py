@@ -2,8 +2,6 @@
 parameters that change while a resource runs.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -3,8 +3,6 @@
 Every test ends with the same checks: all accepted changes are still there, and no node has printed a traceback.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

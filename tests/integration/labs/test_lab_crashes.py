@@ -1,7 +1,5 @@
 """Crashes and restarts under a real systemd. The monitors' interval is an hour, so it finds none of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """What a chat hears from three nodes. Each node has an imitation of ntfy on its loopback, and all write one file."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

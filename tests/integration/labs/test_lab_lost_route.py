@@ -1,7 +1,5 @@
 """A service leaves a node whose default route the kernel has dropped, and the fault ends with its repair."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The lab itself: power, cables and clocks work as documented, whatever runs on the nodes."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

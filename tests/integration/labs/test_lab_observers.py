@@ -4,8 +4,6 @@ All tests share one lab: three machines, a web service and a power switch. The m
 The alert agent writes to /run, which each machine has for itself.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

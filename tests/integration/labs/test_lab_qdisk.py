@@ -4,8 +4,6 @@ All nodes see the disk unless a test breaks it, also when the network between th
 several faults, so that each fault meets the state that the previous one left.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The machines share the processors with other tests. So each step waits for its r
 duration.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

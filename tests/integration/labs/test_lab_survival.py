@@ -5,8 +5,6 @@ all addresses of its node, so a client that asks each node's own address sees wh
 address does.
 """
 
-from __future__ import annotations
-
 import fcntl
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Lab nodes with systemd as process 1, disks of their own, and the author's agents."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

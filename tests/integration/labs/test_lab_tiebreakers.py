@@ -6,8 +6,6 @@ The labs run side by side, because most of the time each of them waits for a tim
 a watcher polls the processes of both nodes, even of an unreachable one.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

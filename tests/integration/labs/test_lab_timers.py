@@ -1,7 +1,5 @@
 """A persistent timer runs its job once for each due time, wherever its service goes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """A service that stops answering, in a real cluster: health, rehearsal and the availability report."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

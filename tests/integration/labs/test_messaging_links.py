@@ -1,7 +1,5 @@
 """Links between real network stacks: each mode, loss, one-way cuts, links and addresses that go and come back."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

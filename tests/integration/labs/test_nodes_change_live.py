@@ -1,7 +1,5 @@
 """Nodes are added to, renamed in and removed from a running cluster of real daemons; its service is never touched."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -1,7 +1,5 @@
 """`crm protect` and `crm unprotect` on two machines with systemd. Each test has its own units, port and address."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -2,8 +2,6 @@
 survive a power cut.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

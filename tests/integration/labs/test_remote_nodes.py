@@ -4,8 +4,6 @@ A service on a remote node keeps its pid, whatever happens to the members and to
 fenced before its service runs elsewhere.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Lab machines have no sshd. Their `ssh` runs the command on the calling node, with the address in `$TARGET`.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

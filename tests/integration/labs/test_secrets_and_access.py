@@ -3,8 +3,6 @@
 The accounts and the rules of PAM exist only in the mount namespace of a lab's node.
 """
 
-from __future__ import annotations
-
 import bz2
 import html
 import re

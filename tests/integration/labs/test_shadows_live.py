@@ -2,8 +2,6 @@
 No change is lost silently.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -1,7 +1,5 @@
 """The shell against a real node: vigild, messaging and crm on loopback, from `cluster init` to `cluster stop`."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """A node with a real systemd: vigild is a service of it, and units are resources."""
 
-from __future__ import annotations
-
 import secrets
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The Pacemaker-compatible commands against real daemons: one cluster of two nodes for all of them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """On a running node, the daemons have a higher weight. Services and the scripts of users have the normal one."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

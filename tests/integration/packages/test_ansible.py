@@ -1,7 +1,5 @@
 """Debian's Ansible runs the playbook of docs/guide/configuration.md, by ssh, on servers with systemd."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

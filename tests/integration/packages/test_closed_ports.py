@@ -1,7 +1,5 @@
 """`init`, `invite` and `join` behind real firewalls, and the kernel's answers that tell a firewall from a free port."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Nothing of the checkout is used.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 tests/debian_13 runs the same story on Debian 13.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

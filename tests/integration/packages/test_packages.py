@@ -1,7 +1,5 @@
 """The package on machines with systemd, by the commands of docs/guide/two-servers.md and installation.md."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable, Iterator

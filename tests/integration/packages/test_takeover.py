@@ -5,8 +5,6 @@ The cluster has typical parts: a fence device, a ticket without which the web se
 its address, and a tag. Where Debian's package pacemaker-remote can be loaded, it also has a remote node with a service.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

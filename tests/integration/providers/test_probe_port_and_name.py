@@ -1,7 +1,5 @@
 """`crm protect --probe-port` with a real HAProxy, and `--dns-name` with BIND, Knot and unbound."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Services behind the addresses of a mock provider, on machines with systemd. A client outside is the judge."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

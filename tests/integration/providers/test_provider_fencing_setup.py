@@ -1,7 +1,5 @@
 """`crm fencing setup` for rented servers, in a lab with the mock provider."""
 
-from __future__ import annotations
-
 import json
 
 import browsing

@@ -1,7 +1,5 @@
 """docs/recipes/hetzner.md and aws.md, and the accidents of rented servers, under a recording client."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

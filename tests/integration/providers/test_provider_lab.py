@@ -1,7 +1,5 @@
 """The lab with a provider: its router and its power follow the mock, and nothing else."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The machines run this checkout instead of the package. The secondary DNS server is at alpha's site, and is lost with it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -4,8 +4,6 @@ Each step changes the master, so the test waits for a condition and never for a 
 neither system takes a busy node for a dead one.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

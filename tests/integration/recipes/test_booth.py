@@ -3,8 +3,6 @@
 VIGIL_BOOTHD may name the program. The commands that booth calls are always tested (tests/unit/crm/shell/tools).
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

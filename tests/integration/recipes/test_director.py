@@ -1,7 +1,5 @@
 """The load balancer: its decisions, its commands to the kernel, and real connections."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Directors between a router and three servers, without a cluster. The test holds the sockets of both ends."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

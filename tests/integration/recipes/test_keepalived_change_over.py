@@ -1,7 +1,5 @@
 """Two servers change from Debian's keepalived to Vigil and back, one after the other, while clients ask."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Prometheus judges the shipped rules and the dashboard. Each test begins with clusters that raise no alert."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """docs/recipes: from the old configuration on the page to a cluster that does what the old one did."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Routed addresses with a real router: the two recipes as they are written, and what people do around them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

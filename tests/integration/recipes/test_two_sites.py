@@ -1,7 +1,5 @@
 """docs/recipes/tickets.md: two clusters and one service, which is never active in both."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

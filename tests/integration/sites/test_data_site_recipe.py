@@ -1,7 +1,5 @@
 """Types docs/recipes/site.md on two empty machines. Only the names and addresses are the lab's."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import subprocess

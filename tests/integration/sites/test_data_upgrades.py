@@ -1,7 +1,5 @@
 """The databases and folders of the last release are upgraded node by node, while clients record their writes."""
 
-from __future__ import annotations
-
 import pytest
 from data_faults import folders
 from data_faults.services import SERVICES, sh

@@ -3,8 +3,6 @@
 If the client or the failover fails, health must have said so before. After the repair, health is good again.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import ExitStack

@@ -11,8 +11,6 @@ ends with it. It reads steps as JSON lines, one answer each:
     {"ask": "http://10.9.0.100/", "times": 6}                   {"answers": ["r1", "r2", ""]}: the servers
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

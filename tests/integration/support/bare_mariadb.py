@@ -1,7 +1,5 @@
 """Real servers and real keepers of ocf:vigil:MariaDB on loopback addresses, in the way of `bare_postgresql`."""
 
-from __future__ import annotations
-
 import signal
 import socket
 import subprocess

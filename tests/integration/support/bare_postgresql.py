@@ -4,8 +4,6 @@ The test plays the cluster: it asks for promotions, and runs the keepers' rounds
 in memory. `VIGIL_TEST_POSTGRESQL` names the programs of another version.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

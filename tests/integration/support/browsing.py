@@ -7,8 +7,6 @@ browser checks certificates. It has taken the manual's step to trust the cluster
 With VIGIL_SCREENSHOTS=FOLDER, `photograph` saves each page for a look by eye.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import socket

@@ -6,8 +6,6 @@ Its files are those of the machine, apart from /run, /etc, /var and what `-v` na
 /run/containers-standin, so it is gone after a power cut.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

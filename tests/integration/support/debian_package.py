@@ -1,7 +1,5 @@
 """Builds the package once for all workers of a test run. Two builds in one checkout would disturb each other."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -4,8 +4,6 @@ All output is limited in size. A cluster that is taken down before the report sa
 running cluster is asked through its daemons, with a short time limit, because a daemon may be what failed.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ The checks do not trust the nodes' own reports. They read the agents' state file
 power. A watcher does so all the time. The audit does so when the cluster is idle.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import threading

@@ -5,8 +5,6 @@ Each is a process of its own on the loopback address. They switch files in one f
 `off`. `Plugs` reads these files and the journal of their changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import getpass

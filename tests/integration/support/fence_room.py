@@ -3,8 +3,6 @@
 Each agent gets the name of its node as the initiator of its SCSI commands.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Labs for the tests of `crm fencing setup`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Fill in the forms of the web console as a person does: by their labels."""
 
-from __future__ import annotations
-
 import browsing
 from playwright.sync_api import Page, expect
 

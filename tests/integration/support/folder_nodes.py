@@ -1,7 +1,5 @@
 """Sources and spares without a cluster. Each is a process with its own /mnt, and uses real rsync, TLS and inotify."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -13,8 +13,6 @@ Each cluster has an address of its own in 127.0.0.0/8, and ports outside the ker
 program takes the port of a node that is down.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import secrets
@@ -191,7 +189,7 @@ class TestNode:
             return None
         try:
             pid = int((self.run_dir / f"{part}.pid").read_text().split()[0])
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             return None
         return pid if _alive(Path(f"/proc/{pid}")) else None
 

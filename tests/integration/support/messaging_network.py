@@ -4,8 +4,6 @@ Started by test_messaging_links.py in fresh user, network and mount namespaces: 
 Everything made here vanishes with the process. Prints what failed and exits with 1.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

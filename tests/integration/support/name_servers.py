@@ -4,8 +4,6 @@ Each runs in a network namespace of a test. `enter` is the beginning of a comman
 this zone and refuses all other names, so it never uses its root hints.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Sequence
 from contextlib import AbstractContextManager

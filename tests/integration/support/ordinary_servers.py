@@ -1,7 +1,5 @@
 """Gives the nodes of a lab the other managers of ordinary servers. The host only downloads the packages."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -6,8 +6,6 @@ with Outside(lab) as outside:
     outside.ask("http://10.77.0.100/")                   # what a client gets
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Debian's Prometheus with the shipped rules. It runs outside of the labs, so it survives their faults."""
 
-from __future__ import annotations
-
 import ctypes
 import json
 import re

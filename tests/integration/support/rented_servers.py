@@ -3,8 +3,6 @@
 Only the names, the private network and the URL of the API are the lab's.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import pty

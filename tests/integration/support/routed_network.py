@@ -4,8 +4,6 @@ The router has the first address of each network in `NETWORKS`. The client is in
 one of the others, and keeps the lab's network for the cluster itself.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import re

@@ -5,8 +5,6 @@ with lan(folder, {"alpha": "10.0.0.1", "beta": "10.0.0.2"}) as (servers, router)
     router.run("curl", "http://10.0.0.1/")
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator, Mapping

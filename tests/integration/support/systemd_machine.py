@@ -9,8 +9,6 @@ The machine ends with its process 1, which ends with the `with`. Kernel settings
 inside.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -5,8 +5,6 @@ Its MTU is 1400, and
 nftables drops packets at random. The servers have /32 addresses, and no way out of these namespaces.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -5,8 +5,6 @@ unpacks all of it. Nodes are n1, n2, ... in the order given; entries are numbere
 is newer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import count

@@ -3,8 +3,6 @@
 Actions are named `TASK RESOURCE` or `TASK RESOURCE on NODE`; `before(a, b)` follows inputs transitively.
 """
 
-from __future__ import annotations
-
 from policy_cib import NOW, parsed
 
 from crm.policy.actions.model import PSEUDO, Action

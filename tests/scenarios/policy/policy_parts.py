@@ -2,8 +2,6 @@
 devices, remote nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from policy_cib import pairs, primitive

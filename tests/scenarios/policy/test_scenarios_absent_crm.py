@@ -1,7 +1,5 @@
 """The crm of n3 is absent. Which actions of a plan wait for it, and which run meanwhile?"""
 
-from __future__ import annotations
-
 from policy_cib import NOW, cib, clone, group, location, parsed, primitive
 from policy_parts import NO_PROBES, ban, order
 

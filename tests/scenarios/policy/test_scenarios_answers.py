@@ -1,7 +1,5 @@
 """The answers of `crm why` in the most common situations."""
 
-from __future__ import annotations
-
 import pytest
 from policy_cib import NOW, cib, clone, colocation, group, location, parsed, primitive
 from policy_parts import monitored, runs_monitor

@@ -1,7 +1,5 @@
 """A running DC stops nothing that a service needs whose own stop has failed."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

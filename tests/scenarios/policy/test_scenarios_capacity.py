@@ -1,7 +1,5 @@
 """A running DC does not stop a service in order to give its capacity to another one of the same priority."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

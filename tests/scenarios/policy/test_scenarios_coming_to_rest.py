@@ -1,7 +1,5 @@
 """The decisions of a running DC come to rest. So do the forecasts, which repeat these decisions."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, OUTDATED, STORAGE, dummy, entry, history, state, text
 from planned import Planned

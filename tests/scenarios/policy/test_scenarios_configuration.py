@@ -2,8 +2,6 @@
 (docs/internals/policy-engine/state.md).
 """
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, Cluster, dummy, entry, history, read, state
 from policy_cib import NOW, clone, group, pairs

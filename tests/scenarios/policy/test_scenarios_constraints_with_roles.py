@@ -1,7 +1,5 @@
 """A running DC keeps constraints with a role, whatever the kinds of the resources are."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, state, text
 from planned import Planned

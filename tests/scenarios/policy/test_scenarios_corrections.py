@@ -1,7 +1,5 @@
 """A plan that shows a mistake is made again."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

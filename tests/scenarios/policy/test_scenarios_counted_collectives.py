@@ -1,7 +1,5 @@
 """A resource that needs some of several groups or clones starts after their members, not beside them."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, pending, state, text
 from planned import Planned

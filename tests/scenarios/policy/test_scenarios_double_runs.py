@@ -1,7 +1,5 @@
 """People are told of a service that has really run on two nodes, and of nothing that only looks like it."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

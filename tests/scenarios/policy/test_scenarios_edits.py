@@ -1,7 +1,5 @@
 """An edit reaches every instance that it concerns, with its role, and no other one."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -2,8 +2,6 @@
 them.
 """
 
-from __future__ import annotations
-
 import history_cib
 import pytest
 from planned import planned

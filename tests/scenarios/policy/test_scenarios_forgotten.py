@@ -1,7 +1,5 @@
 """A resource whose history was deleted while it ran does not start elsewhere before somebody has looked for it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

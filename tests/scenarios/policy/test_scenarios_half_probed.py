@@ -1,7 +1,5 @@
 """A decision falls between the probes of a refresh. No service stops before its colocated partners were looked for."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

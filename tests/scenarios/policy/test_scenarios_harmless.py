@@ -1,7 +1,5 @@
 """The engine's own rules end where they would do harm."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """The meaning of operation histories: one small history for each rule (docs/internals/policy-engine/state.md)."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import (
     DEVICE,

@@ -1,7 +1,5 @@
 """Clones, promotion and capacity: one small cluster for each rule (docs/internals/policy-engine/assignment.md)."""
 
-from __future__ import annotations
-
 from policy_cib import cib, clone, colocation, group, location, placed, primitive
 
 from crm.policy.model import INFINITY, Role

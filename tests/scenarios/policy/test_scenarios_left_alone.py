@@ -1,7 +1,5 @@
 """A resource that the cluster leaves alone does not start. So nothing restarts because of its start."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

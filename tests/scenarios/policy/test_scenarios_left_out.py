@@ -1,7 +1,5 @@
 """An action that cannot happen neither holds up other actions for nothing, nor makes them unsafe."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

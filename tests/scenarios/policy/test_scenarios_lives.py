@@ -2,8 +2,6 @@
 has.
 """
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, pending, read, state, text
 from planned import Planned, planned

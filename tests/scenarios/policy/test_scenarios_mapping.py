@@ -2,8 +2,6 @@
 history to resources; Shutdown locks).
 """
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, Cluster, dummy, entry, history, read, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """Where a resource is when a live migration was begun, finished, or has failed (spec: Migration history)."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import OFFLINE, Cluster, dummy, entry, history, pending, read, state
 

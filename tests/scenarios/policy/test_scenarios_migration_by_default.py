@@ -1,7 +1,5 @@
 """`allow-migrate` as a default reaches resources that cannot migrate. A running DC stops and starts these."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, state, text
 from lxml import etree

@@ -1,7 +1,5 @@
 """A running DC finishes a live migration from n1 to n2 that has begun, before the resource moves anywhere else."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, pending, state, text
 from planned import Planned

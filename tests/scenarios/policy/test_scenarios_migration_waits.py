@@ -1,7 +1,5 @@
 """A live migration obeys the constraints of its resource, and those of the group or clone around it."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import FENCING, dummy, entry, history, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """A renamed clone keeps serving on the other nodes while one instance has to keep its former name."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

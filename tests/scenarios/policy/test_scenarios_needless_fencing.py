@@ -1,7 +1,5 @@
 """A running DC asks for no fencing or unfencing that cannot help."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """A part without quorum moves no service to a member that has never had quorum."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, state, text
 from planned import Planned

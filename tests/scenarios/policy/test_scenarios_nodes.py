@@ -1,7 +1,5 @@
 """The state of nodes according to the status section (spec: Nodes; Status of nodes; Node list)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """A running DC tells the instances of a clone only of actions that happen."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """An instance of an anonymous clone has one number in all transitions of a plan."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """No decision lets more instances be promoted than `promoted-max`, not even for a moment."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

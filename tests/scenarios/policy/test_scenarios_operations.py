@@ -1,7 +1,5 @@
 """Operations of resources: recurring ones, their cancellation, and the effects of a changed definition."""
 
-from __future__ import annotations
-
 import pytest
 from planned import planned
 from policy_cib import NOW, cib, clone, group, parsed, primitive

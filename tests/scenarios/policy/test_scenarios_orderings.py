@@ -2,8 +2,6 @@
 them.
 """
 
-from __future__ import annotations
-
 import pytest
 from planned import Planned, planned
 from policy_cib import cib, clone, colocation, group, location, primitive

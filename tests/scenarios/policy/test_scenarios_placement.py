@@ -1,7 +1,5 @@
 """Placement: one small cluster for each rule (docs/internals/policy-engine/assignment.md)."""
 
-from __future__ import annotations
-
 import pytest
 from policy_cib import cib, clone, colocation, group, location, placed, primitive
 

@@ -1,7 +1,5 @@
 """The plan after a clean-up or a refresh in a copy of the CIB starts only what does not run."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, OFFLINE, dummy, entry, history, state, text
 from planned import Planned

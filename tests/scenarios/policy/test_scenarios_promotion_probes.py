@@ -1,7 +1,5 @@
 """A promotion waits for every probe that may find a promoted instance, whatever that probe waits for."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import FENCING, dummy, entry, history, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """Why a resource is where it is, or is not: the answers of `crm why` on small clusters."""
 
-from __future__ import annotations
-
 import pytest
 from policy_cib import NOW, cib, clone, colocation, group, location, parsed, placed, primitive
 

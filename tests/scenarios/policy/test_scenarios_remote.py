@@ -1,7 +1,5 @@
 """Remote nodes, guests and bundles: the order of their starts and stops, and their recovery."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

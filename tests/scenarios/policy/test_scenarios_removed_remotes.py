@@ -1,7 +1,5 @@
 """The connection to a removed remote node stays while a later stop of a service needs it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """The policy engine reports the mistakes that it would otherwise tolerate silently, with element, id and attribute."""
 
-from __future__ import annotations
-
 import pytest
 from policy_cib import NOW, cib, colocation, parsed, primitive
 

@@ -1,7 +1,5 @@
 """A service that may run under a former name starts nowhere else."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, OFFLINE, dummy, entry, history, pending, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """A service that runs, and that no second node can take over, is named with the command that changes this."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state
 from history_cib import text as with_histories

@@ -1,7 +1,5 @@
 """`crm status` names the reason of a service that is down, also if no agent has failed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from policy_cib import NOW, cib, group, location, parsed, primitive

@@ -1,7 +1,5 @@
 """The DC's graph names the resources that `multiple-active=stop_only` keeps stopped."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

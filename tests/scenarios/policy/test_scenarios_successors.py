@@ -1,7 +1,5 @@
 """A running DC starts a new resource only after the resources that the same change has removed have stopped."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Decisions that depend on the time, on the health of nodes, and on their capacity."""
 
-from __future__ import annotations
-
 import pytest
 from planned import planned
 from policy_cib import NOW, cib, location, pairs, placed, primitive

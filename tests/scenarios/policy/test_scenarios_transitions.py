@@ -1,7 +1,5 @@
 """Actions and their order: one small cluster for each rule of planning (docs/internals/policy-engine/actions.md)."""
 
-from __future__ import annotations
-
 from planned import planned
 from policy_cib import cib, clone, colocation, group, location, primitive
 

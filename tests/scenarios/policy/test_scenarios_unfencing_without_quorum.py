@@ -1,7 +1,5 @@
 """A part without quorum gives no node its storage back. The other part may have cut it off."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """The DC's graph contains an operation that still runs, so that other actions wait for it."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import OFFLINE, PLAIN, dummy, entry, history, pending, state, text
 from planned import Planned

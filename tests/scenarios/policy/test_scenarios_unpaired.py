@@ -1,7 +1,5 @@
 """An interleaved instance cannot run where the clone before it does not. A running DC places the rest by that."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned

@@ -1,7 +1,5 @@
 """All members have restarted, and an ordering delays the connection to r1. A may still run there."""
 
-from __future__ import annotations
-
 import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, state, text
 from planned import Planned

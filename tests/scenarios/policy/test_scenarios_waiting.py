@@ -2,8 +2,6 @@
 cannot start.
 """
 
-from __future__ import annotations
-
 import pytest
 from policy_cib import NOW, cib, clone, colocation, group, location, parsed, primitive
 from policy_parts import DEVICE, FENCING, LOST, NO_PROBES, order

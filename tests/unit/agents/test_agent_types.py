@@ -1,7 +1,5 @@
 """The types that describe an agent, an operation and its result."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`fence_vigil_cloud` against the mocks of both providers."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

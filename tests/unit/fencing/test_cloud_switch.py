@@ -3,8 +3,6 @@
 Each agent runs in a thread, but only one thread runs at a time, and the time is made up. So a seed is one history.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import random

@@ -1,7 +1,5 @@
 """DLM without its kernel module: its fence agent, its resource agent, and what status and verify say."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from pathlib import Path

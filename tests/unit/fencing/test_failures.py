@@ -1,7 +1,5 @@
 """Which fencing may DLM learn of? The node n2 has run since the time 0 as incarnation 1. Times are in seconds."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

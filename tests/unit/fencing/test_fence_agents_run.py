@@ -1,7 +1,5 @@
 """Fence agents as real processes: the lab's plugin with its power switch, and an agent in the common style."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

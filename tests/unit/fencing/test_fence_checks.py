@@ -1,7 +1,5 @@
 """Mistakes in the parameters of fence devices, each with the parameter that has it."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """The fence devices of a CIB: the nodes that may use them, and the nodes on which they run."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from agents.types import AgentId

@@ -1,7 +1,5 @@
 """Reading fence devices and topologies from their parameters."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.types import AgentId

@@ -3,8 +3,6 @@
 A budget limits fencing of live nodes.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The fence devices of a configuration are checked together with its nodes and templates."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """The fencer without agents: its choice of devices and actions, and when a node counts as fenced."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

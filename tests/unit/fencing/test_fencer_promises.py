@@ -1,7 +1,5 @@
 """The invariants of the fencer, whatever its devices do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from hypothesis import HealthCheck, settings

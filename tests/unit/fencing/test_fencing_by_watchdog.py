@@ -3,8 +3,6 @@
 It counts as fenced only after the watchdog's time has passed.
 """
 
-from __future__ import annotations
-
 from fencing.core import WATCHDOG, Fencer
 from fencing.topology import Level
 from fencing.types import Answer, AskWatchdog, Effect, Event, FenceAction, Outcome, Request, SetTimer

@@ -1,7 +1,5 @@
 """`crm fencing`, as typed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`crm fencing check`: the ways to fence each node, their times, and what is wrong."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The agent for guests on several hosts, above hosts in memory, and its set-up."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

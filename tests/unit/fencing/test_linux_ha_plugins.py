@@ -1,7 +1,5 @@
 """Linux-HA fencing plugins: a program that speaks their protocol is used like a fence agent."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

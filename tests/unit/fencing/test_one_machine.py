@@ -1,7 +1,5 @@
 """Some devices act on one machine, whatever the target is. They may fence only the node that they belong to."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """The agent for switched plugs, against imitations of each firmware."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterator

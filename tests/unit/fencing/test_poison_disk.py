@@ -1,7 +1,5 @@
 """Disks for poison pills: SBD's exact format, and the administration of such a disk."""
 
-from __future__ import annotations
-
 import random
 import socket
 import uuid

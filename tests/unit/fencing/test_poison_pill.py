@@ -1,7 +1,5 @@
 """Sending a poison pill: when the death of the target is certain, and when it is not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

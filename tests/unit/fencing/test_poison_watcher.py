@@ -1,7 +1,5 @@
 """The watcher of a node feeds the watchdog only while it can read pills, and obeys their orders."""
 
-from __future__ import annotations
-
 import os
 import random
 import select

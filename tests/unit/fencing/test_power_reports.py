@@ -1,7 +1,5 @@
 """What devices say about living members, when they are asked, and what the fencer makes of it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which devices get an `on` after a fencing, with which limits, and when it is no longer due."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

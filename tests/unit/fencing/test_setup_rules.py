@@ -1,7 +1,5 @@
 """The rules of `crm fencing setup` that need no cluster."""
 
-from __future__ import annotations
-
 import random
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The shipped fence devices as processes: manual fencing, and a poison pill on a disk that no watcher reads."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

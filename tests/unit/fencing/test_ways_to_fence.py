@@ -1,7 +1,5 @@
 """Who can fence a node, in which way, and in which time: with watchdogs, and with devices that fail from some nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ as all nodes of the grant are in the node's part. If two nodes count on grants a
 node in common.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Real messaging daemons on loopback, and a small crm for each. All tests with real sockets use them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

@@ -4,8 +4,6 @@ has one.
 Each rule is then broken on purpose, to show that the world would notice.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

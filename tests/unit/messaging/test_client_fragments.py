@@ -1,7 +1,5 @@
 """The client splits and reassembles large messages. Each message has one place in the order and one result."""
 
-from __future__ import annotations
-
 import pytest
 
 from messaging.client import FRAGMENT_BYTES, MAX_MESSAGE_BYTES, MessagingClient, Puzzle, fragments_of

@@ -1,7 +1,5 @@
 """The virtual time of a small simulation: a queue of planned calls."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ Each line of the input is an `Order` in JSON. The observer takes all waiting eve
 `news`, `whole_s` and `problem`. Between orders it writes a line with only `news`. An idle node never wakes it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

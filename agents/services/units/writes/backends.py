@@ -3,8 +3,6 @@
 Such a unit may run on all nodes, and is then no resource. Without it, a site with uploads would seem to be stateless.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator

@@ -4,8 +4,6 @@ A waiting event keeps its mount busy. A stop that cannot unmount gets the node f
 cluster may have made: only the root, what fstab(5) mounts at boot, and what stands in for these.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator

@@ -6,8 +6,6 @@ name around another word, or around none, can excuse it. If only that one is in 
 name. If both are, the application keeps a file for each of several hosts.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

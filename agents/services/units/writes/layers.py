@@ -5,8 +5,6 @@ exactly the files that the container has written. They are judged by their paths
 CONTAINER:PATH, which `podman cp` and `docker cp` take. The folder on the node would be another one for each container.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import deque

@@ -5,8 +5,6 @@ cache cannot crowd out data. A folder keeps its first few files, because they st
 application soon stops changing, and is no longer written.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Collection

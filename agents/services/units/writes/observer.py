@@ -6,8 +6,6 @@ After a batch it rests for so long that it stays within `SHARE` of a processor. 
 are a gap, which the observer tells. It never opens a file for writing, and never reads one.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 import time

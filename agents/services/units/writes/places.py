@@ -1,7 +1,5 @@
 """Finds the folder that stands for a written file. An application will write further files beside it."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator

@@ -7,8 +7,6 @@ the unit of its parent, because podman's monitor stays in the group of the unit 
 that is not surely a unit's belongs to none: a user can give any name to a group below their own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Connects two members with mutual TLS. A connection carries messages in JSON, and at times the stream of an rsync."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -4,8 +4,6 @@ Each end writes its own command line. The source names the files, and the spare 
 Only the letters with which rsync announces its abilities come from the other end.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re

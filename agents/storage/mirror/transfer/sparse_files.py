@@ -1,7 +1,5 @@
 """Reads and carries files without their holes. rsync keeps holes, but it reads and sends each of their zeros."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

@@ -5,8 +5,6 @@ A set may begin with `$id=NAME`, `$id-ref=NAME`, a score (`10:`) and a rule. The
 to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -5,8 +5,6 @@ The comparison ignores ids below an object that nothing refers to, comments, att
 unchanged objects alone. Tests use it, too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from copy import deepcopy
 from typing import Final

@@ -3,8 +3,6 @@
 XML forbids `--` in a comment and `-` at its end. Lines with these are not kept.
 """
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.admin.editing.grammar.inexpressible import Inexpressible

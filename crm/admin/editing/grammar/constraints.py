@@ -7,8 +7,6 @@ order       ID [KIND:] FIRST[:ACTION] THEN[:ACTION] [symmetrical=B] [require-all
 rsc_ticket  ID TICKET: RESOURCE[:ROLE]... [loss-policy=P]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ A parser asks for what it expects. `refuse` ends the statement. `report` notes a
 statement can show several problems.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """Return a configuration, or some of its objects, as the `<cib>` that other tools read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import deepcopy
 

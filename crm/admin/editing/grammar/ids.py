@@ -7,8 +7,6 @@ place keep their ids. All others get ids such as `web-instance_attributes-port`,
 loading the output of `show` changes nothing, and an edit changes only what was edited.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from copy import deepcopy

@@ -3,8 +3,6 @@
 A printer names all attributes that it writes. Any other makes the object `Inexpressible`, and it is printed as XML.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from lxml import etree

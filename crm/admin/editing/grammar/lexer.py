@@ -18,8 +18,6 @@ Quoted text may span several lines. A quote without an end is reported at its be
 next line.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final

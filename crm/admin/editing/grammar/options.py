@@ -10,8 +10,6 @@ role ID (read|write|deny) (xpath:X | ref:ID | tag:ELEMENT [attribute:NAME] | SHO
 acl_target ID ROLE...                       acl_group likewise
 """
 
-from __future__ import annotations
-
 import zlib
 from dataclasses import replace
 from typing import Final

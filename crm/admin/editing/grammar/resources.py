@@ -4,8 +4,6 @@ A group, clone or bundle names its members. The readers return its element witho
 `crm.admin.editing.configuration` puts the members in place when it applies the statement.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

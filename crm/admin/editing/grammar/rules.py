@@ -9,8 +9,6 @@ A rule joins its terms by `and` or by `or`, not by both. Parentheses make a nest
 score INFINITY, which is not printed.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

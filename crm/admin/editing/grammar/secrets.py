@@ -1,7 +1,5 @@
 """Put the old values back where a text has `******`, so that the output of `show` can be loaded again."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from agents.common import secrecy

@@ -10,8 +10,6 @@ In brackets, `sequential=true` and `require-all=true` are defaults and are not s
 set in sequence that needs only one of its resources.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

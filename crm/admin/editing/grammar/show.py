@@ -4,8 +4,6 @@ The order is: nodes, templates, primitives, bundles, groups, clones, tags, const
 alerts, access control. Objects of one kind are sorted by id, so that people find them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

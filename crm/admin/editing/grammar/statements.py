@@ -1,7 +1,5 @@
 """Parse a configuration text into objects, and report all problems of the text at once."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Write and read values and scores: add quotes where needed, and use `inf` for INFINITY."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Moves and bans: the location constraints that `crm resource move` and `ban` leave in the configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ or the new constraint. A move replaces an earlier one, and removes a ban from it
 its node. For a move, a promotable clone is where it is promoted, and its other instances run on.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ that resource's colocations in the same direction. The result is a list in readi
 `lines` returns it as text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Describe constraints in sentences: "web runs on the node of ip", "db starts before web"."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise

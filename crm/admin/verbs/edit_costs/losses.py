@@ -5,8 +5,6 @@ Theory of operation. `crm`, the web console and the network API show the same se
 network API returns them as warnings.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

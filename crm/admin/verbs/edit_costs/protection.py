@@ -1,7 +1,5 @@
 """Say what an edit costs that begins or ends a maintenance or is-managed=false."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Only the author of an edit knows whether two definitions mean the same service. So the review objects, not the engine.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

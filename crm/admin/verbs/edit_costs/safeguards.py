@@ -6,8 +6,6 @@ same happens if the configuration lacks the node, because the cluster then ignor
 node for another.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from copy import deepcopy

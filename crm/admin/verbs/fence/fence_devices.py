@@ -1,7 +1,5 @@
 """Find mistakes in the fence devices of a configuration, before it is committed or when it is verified."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator
 from typing import Final

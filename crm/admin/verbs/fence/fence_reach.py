@@ -5,8 +5,6 @@ gives `crm.core.fencing.fence_methods` the configuration, the failures in the CI
 asks no device itself: `crm.admin.verbs.fence.fence_survey` does.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final

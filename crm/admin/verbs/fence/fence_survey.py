@@ -4,8 +4,6 @@ The daemon tests each device from the members that would use it. If it does not,
 version or a fencing that is under way, only the failures in the CIB count.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Collection, Mapping
@@ -143,7 +141,7 @@ def _resolved() -> MessagingConfig | None:
     folder = os.environ.get("VIGIL_RUN_DIR") or DEFAULT_RUN_DIR
     try:
         return load_resolved(Path(folder) / "resolved.json")
-    except (SetupError, ValueError, KeyError, TypeError):
+    except SetupError, ValueError, KeyError, TypeError:
         return None
 
 

@@ -6,8 +6,6 @@ support. If a cluster runs, it also has the devices tested (`crm.admin.verbs.fen
 time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping

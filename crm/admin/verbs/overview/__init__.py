@@ -6,8 +6,6 @@ Read `text` first.
 a target.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

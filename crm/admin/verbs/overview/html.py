@@ -1,7 +1,5 @@
 """Convert the lines of an overview to a page for browsers, with headings, nested lists and colours."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from html import escape
 from typing import Final

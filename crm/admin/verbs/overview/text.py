@@ -7,8 +7,6 @@ history is not in the CIB, so the caller passes it. An empty section has no titl
 Source: the output of Pacemaker's `crm_mon` for the same CIBs.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Provide words, times and values that all formats of an overview use."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

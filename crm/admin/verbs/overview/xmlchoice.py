@@ -1,7 +1,5 @@
 """Say what the XML status shows. The options of `crm_mon` have the same meaning as for text."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from crm.policy.render.status import Detail

@@ -5,8 +5,6 @@ resources, node attributes, histories, failures, bans. The older format, `--as-x
 status at its end.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

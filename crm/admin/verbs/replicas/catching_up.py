@@ -5,8 +5,6 @@ Theory of operation. The last monitor can be older than a burst of writes. So ea
 and nothing waits for a standby whose delay nobody measures.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ Theory of operation. `of_promotion` is the rule, for the review of commands and 
 primary, only a standby that is known to follow is safe. Without a primary, the last one has the newest data.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterable

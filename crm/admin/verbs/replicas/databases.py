@@ -3,8 +3,6 @@
 An order is a transient node attribute. The keeper deletes it when it has taken effect, or when it can have none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Theory of operation. The keeper is ended, and the next monitor starts a new one,
 is a child of the cluster, not of a login. Without a monitor, the server would be left without a keeper.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """List, restore and discard the files that mirrored folders keep, on all nodes (`agents.storage.mirror.kept_files`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final

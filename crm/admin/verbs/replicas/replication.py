@@ -4,8 +4,6 @@
 `ocf:vigil:Replication` and of DRBD: the amount that a standby lacks, the age of this number, or why there is none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final

@@ -10,8 +10,6 @@ Theory of operation. A switchover has four steps:
 The cluster carries out the swap as one ordinary decision. So it ends with one primary if this command dies.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from copy import deepcopy

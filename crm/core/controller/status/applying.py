@@ -8,8 +8,6 @@ sight of it: probes may be switched off, a connection may end, or the resource m
 policy engine probes such a resource, or stops it if it is no longer configured.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final, cast
 

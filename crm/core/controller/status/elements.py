@@ -1,7 +1,5 @@
 """Creates and changes single elements of the status section. Each function tells whether it has changed anything."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from lxml import etree

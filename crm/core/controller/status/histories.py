@@ -4,8 +4,6 @@ The executor does not know everything that the old history has. So three things 
 that an administrator has recorded, and resources that may have arrived by live migration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import copy
 from typing import Final, cast

@@ -4,8 +4,6 @@ A live migration occupies its target until the target reports (`crm.cib.records.
 are kept while updates are applied, so the senders of updates need not do it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import copy
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds nodes, attributes and histories in the status section. Nothing here changes the document."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

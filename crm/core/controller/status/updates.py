@@ -4,8 +4,6 @@ A pending operation has an entry of its own (`pending-KEY`), beside the entries 
 results stay known until the new result replaces the pending entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -2,8 +2,6 @@
 them.
 """
 
-from __future__ import annotations
-
 from crm.cib.dates import parse_interval_ms
 
 

@@ -22,8 +22,6 @@ The engine knows nothing of nodes, clocks or messages. It never repeats an actio
 fired. The cost of a step depends only on the actions that change, so a graph may have 70,000 actions.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

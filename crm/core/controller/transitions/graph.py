@@ -8,8 +8,6 @@ expected result) are parsed here. Times are milliseconds.
 An input that names an action outside the graph is kept: such a synapse never becomes ready, and the engine says so.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

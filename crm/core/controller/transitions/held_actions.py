@@ -8,8 +8,6 @@ An absent node outside the view may only seem to restart. It may be at work beyo
 off from the storage. An unfencing would undo that, so no node is unfenced until the absent one is back or given up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -9,8 +9,6 @@ the member only passes on to a remote machine. Each remote machine runs no more 
 and containers use the processors of their member, so they count for it.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import defaultdict
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Describes a transition for people: `fence n2`, `move web from n2 to n1`, `restart db on n3`, `4 probes`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from crm.core.controller.transitions.graph import ActionKind, Graph

@@ -9,8 +9,6 @@ once. A plan that succeeds is forgotten, and a change of the configuration ends 
 Times are monotonic milliseconds.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

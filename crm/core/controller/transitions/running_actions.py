@@ -7,8 +7,6 @@ A decision in the meantime does not know their results. The DC uses only its `in
 one of them has ended. The rest waits as it would in Pacemaker. But a fencing waits for no operation on its target.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ EC2 has no actions to poll. It accepts a change at once, and its descriptions sh
 `SkipOsShutdown` takes longer, and the server runs meanwhile.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

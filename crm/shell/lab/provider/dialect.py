@@ -1,7 +1,5 @@
 """What each request to the mock provider goes through, whatever its API: outages, the credential, the rate limit."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

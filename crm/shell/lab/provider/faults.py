@@ -1,7 +1,5 @@
 """The faults that the mock provider has on request."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

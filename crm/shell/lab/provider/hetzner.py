@@ -4,8 +4,6 @@ Where the API reference is silent, the mock is as inconvenient as it may be: a s
 first half of its power-off.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -285,7 +283,7 @@ def _find(request: Request, among: Sequence[Numbered]) -> Numbered:
 def _field(request: Request, name: str, kind: type) -> Any:
     try:
         body = json.loads(request.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise Refusal(400, "json_error", "invalid JSON") from None
     if not isinstance(body, dict) or type(body.get(name)) is not kind:
         raise Refusal(422, "invalid_input", f"invalid input in field '{name}'")

@@ -6,8 +6,6 @@ its work first: `take_switchings` hands such actions out, and `complete` ends th
 refused, and in which words, is the matter of each dialect.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ At Hetzner, eth0 has the public address and eth1 the private one, both as /32. A
 the prefix of its subnet. There the router answers each ARP request itself, and translates the public addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -4,8 +4,6 @@ The sender's address tells which node a request comes from. On loopback, where a
 begins with /from/NODE does.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import socket

@@ -5,8 +5,6 @@ it, and starts the switchings that are due. A power-off ends in the project only
 ended. A node that loses its power in another way is shown as off at the next look.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -3,8 +3,6 @@
 Words `NAME=VALUE` change parameters for this run. The agent's result is printed, and is the exit code.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult

@@ -1,7 +1,5 @@
 """`--digests`: shows the digests that reveal changed parameters."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.admin.verbs.resources import find, find_node, state_of

@@ -2,8 +2,6 @@
 `--list-ocf-alternatives`, `--show-metadata`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.admin.verbs import agents as catalogue

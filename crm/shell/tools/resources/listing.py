@@ -1,7 +1,5 @@
 """Shows resources: lists, locations, histories, constraints, and reasons why they do not run."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from lxml import etree

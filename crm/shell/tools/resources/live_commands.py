@@ -1,7 +1,5 @@
 """Commands that need a running cluster: clear failures, wait, restart, and delete a resource from the configuration."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from crm.admin.commands.resources import Cleanup, Restart

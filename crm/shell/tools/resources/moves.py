@@ -1,7 +1,5 @@
 """`--move`, `--ban` and `--clear`: create and remove location constraints for a resource."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from agents.common.durations import iso_seconds

@@ -3,8 +3,6 @@
 Agents read and set their own utilization in monitors, so this module does not load lxml.
 """
 
-from __future__ import annotations
-
 from crm.admin.verbs import values
 from crm.admin.verbs.xmltext import escape
 from crm.shell.tools import confirmation, exits

@@ -1,7 +1,5 @@
 """Takes the rehearsal of a random fault, causes the fault, and compares which services are down."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Mapping
 from dataclasses import replace

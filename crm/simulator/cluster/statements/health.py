@@ -6,8 +6,6 @@
 - The members of one view have the same findings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Lets a service depend on an attribute that an agent sets, and checks forecasts that have to follow this agent."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from typing import Final

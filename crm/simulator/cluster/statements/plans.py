@@ -1,7 +1,5 @@
 """Takes the plan of a random command, runs the command, and compares what starts, stops, moves or changes its role."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Runs the checks of one seed: perhaps a death, then commands, then any fault. The verdict is checked after each."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Lets a blocking client, such as a command of the shell, talk to a simulated daemon."""
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import AbstractContextManager

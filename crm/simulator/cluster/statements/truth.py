@@ -1,7 +1,5 @@
 """Looks at the simulated machines: what runs on them, and whether they have come to rest."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Convert a Vigil configuration to a corosync.conf(5) of corosync 3."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

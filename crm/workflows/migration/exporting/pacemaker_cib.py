@@ -1,8 +1,6 @@
 """Convert the CIB of a Vigil cluster to one that Pacemaker 2.1 accepts, with its names of options and agents, and
 without histories."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from copy import deepcopy

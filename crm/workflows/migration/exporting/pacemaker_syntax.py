@@ -4,8 +4,6 @@ Vigil takes `yes` for `true`, words in any case, and old syntax under a new sche
 one such value. Source: `crm_verify` 2.1.5 and 3.0.0, on generated configurations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 from typing import Final

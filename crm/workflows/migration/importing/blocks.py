@@ -8,8 +8,6 @@ keywords show where the next entry begins: `real_server 10.0.0.1 80 { weight 1 T
 A block records whether a reader has used it (`is_read`). The import reports all others.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

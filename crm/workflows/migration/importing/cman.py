@@ -1,7 +1,5 @@
 """Reads cluster.conf: CMAN, its fence devices and the quorum disk. `rgmanager` reads the services."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from typing import Any, Final

@@ -5,8 +5,6 @@ The imported cluster has quorum in the same cases as the old one. votequorum(5) 
 The import leaves out those that had no effect, and reports them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

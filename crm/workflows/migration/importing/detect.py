@@ -1,7 +1,5 @@
 """Finds out to which cluster manager a configuration file belongs, by its name or else by its content."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

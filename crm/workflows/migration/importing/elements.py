@@ -1,7 +1,5 @@
 """Parses cluster.conf into elements that record which of their attributes were translated."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final

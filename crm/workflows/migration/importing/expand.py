@@ -13,8 +13,6 @@ A comment begins with # or !, except within quotes. Black-box runs of `keepalive
 that `$NAME.7` stays as it is.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -181,7 +179,7 @@ def _values(kind: str, inside: str, place: Place) -> Iterator[dict[str, str]]:
         start = given[0] if len(given) > 1 else (1 if end > 0 else -1)
         step = given[1] if len(given) > 2 else (1 if end >= start else -1)
         counted = range(start, end + (1 if step > 0 else -1), step)
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         raise NotUnderstoodError(f"{place}: ~{kind}({inside}); expected ~{kind}(VARIABLE, START, STEP, END)") from None
     for number in counted:
         yield {name: f"{number:x}" if kind == "SEQx" else str(number)}

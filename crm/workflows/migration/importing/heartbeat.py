@@ -5,8 +5,6 @@ address or `SCRIPT::ARGUMENT::...`. The script is in /etc/ha.d/resource.d, or el
 resource.d only called an OCF agent, with arguments by position. The import uses that agent instead.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import shlex

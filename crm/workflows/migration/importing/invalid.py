@@ -4,8 +4,6 @@ keepalived reports `advert_int 1s` and continues as if the line was missing. The
 the line. The ranges are those that `keepalived -t` 2.2.7 accepts (black-box runs).
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

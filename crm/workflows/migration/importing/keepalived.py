@@ -7,8 +7,6 @@ and `virtual_servers` translate the other parts. `keepalived_scripts` and `keepa
 tests/integration/support/beside_keepalived compares the result with the real keepalived.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

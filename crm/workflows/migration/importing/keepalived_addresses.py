@@ -5,8 +5,6 @@ ocf:vigil:Addresses, whose time for a move hardly grows with their number. Neith
 interface a wrong configuration. That would ban the address from all nodes.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Translates keepalived's notify scripts to clones of ocf:vigil:Notify, and its mails to an alert."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 One file may be for several nodes, with conditions (`@lb1 priority 100`). It is read once for each node name in them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -11,8 +11,6 @@ With `preempt_delay` the addresses stick to their node. A second resource, the t
 stickiness, so it runs on the node that would win. After the delay there, its attribute pulls the addresses.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import permutations, product

@@ -4,8 +4,6 @@ keepalived's words are nearly the same. The translation adds what keepalived 2.2
 the scope, and a priority for each rule. So Vigil recognises the entries that keepalived leaves in a change-over.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import count, pairwise

@@ -1,7 +1,5 @@
 """Finds the user of a script, and reports scripts that depend on keepalived itself. No script is run."""
 
-from __future__ import annotations
-
 import glob
 import pwd
 import re

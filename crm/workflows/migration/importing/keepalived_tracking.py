@@ -5,8 +5,6 @@ that attribute means for one node. `keepalived_election` turns the tracks into l
 of a unit share one attribute, which a clone of ocf:vigil:TrackFile keeps.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import shlex

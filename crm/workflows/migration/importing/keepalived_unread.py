@@ -1,7 +1,5 @@
 """Reports the lines of keepalived.conf that no translator has read, and the differences between the nodes' files."""
 
-from __future__ import annotations
-
 from crm.workflows.migration.importing.blocks import LISTS, Block
 from crm.workflows.migration.importing.keepalived_conf import Conf
 from crm.workflows.migration.importing.keywords import Remainder

@@ -4,8 +4,6 @@ Black-box runs of keepalived 2.2.7 show the names. In the order of the file, eac
 vrrp.ID, vrrp6.ID (only for IPv6), vrrp1.ID, vrrp2.ID and so on. An address of the other family stays on the parent.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The advertisements are needed only for a change-over. So their statements are ke
 their settings are read from copies of the blocks: the import still reports them as not needed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shlex

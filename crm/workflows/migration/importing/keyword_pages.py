@@ -1,7 +1,5 @@
 """Writes the reference pages of the keyword tables (docs/reference/import-*.md)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

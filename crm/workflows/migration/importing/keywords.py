@@ -12,8 +12,6 @@ the notes. So a setting that no reader knows is reported too, and none is lost w
 (docs/reference/import-*.md) are made from the same tables.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

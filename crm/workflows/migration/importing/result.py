@@ -1,7 +1,5 @@
 """The result of an import, and functions that write its statements."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable, Mapping

@@ -5,8 +5,6 @@ A service is a tree: a resource starts before the resources within it. Resources
 becomes location constraints, and its `nofailback` becomes a stickiness.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Callable, Iterator, MutableMapping, Sequence
 from typing import Final

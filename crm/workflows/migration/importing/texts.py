@@ -4,8 +4,6 @@ A byte-order mark, CRLF, tabs and an older code page make no difference. A size 
 as an image or a log.
 """
 
-from __future__ import annotations
-
 import codecs
 from pathlib import Path
 from typing import Final

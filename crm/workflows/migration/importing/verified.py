@@ -5,8 +5,6 @@ An agent that is not installed here is no error, since the import often runs on 
 missing agents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final

@@ -5,8 +5,6 @@ If keepalived's defaults differ from the Director's, the import writes them out:
 Director passes address and port to `check_script`.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Writes the result of an import as the two files of a cluster: vigil.toml and statements of the configure language."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

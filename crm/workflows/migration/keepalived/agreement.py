@@ -9,8 +9,6 @@ still have an earlier file. The import may have lost something. So the change-ov
 3. After keepalived's end: roles and results are still the same (`changes`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address

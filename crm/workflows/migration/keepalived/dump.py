@@ -3,8 +3,6 @@
 keepalived.conf(5) does not promise its format. So an instance without a state or an id is an error, and never a backup.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

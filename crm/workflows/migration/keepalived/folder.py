@@ -1,7 +1,5 @@
 """The file in the folder of an import that `crm takeover keepalived` reads."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass

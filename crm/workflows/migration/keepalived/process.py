@@ -5,8 +5,6 @@ speaker continues before the other routers miss an advertisement. A drop-in then
 a boot, a package or a person asks. The unit stays enabled or disabled as it was.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Reads a change-over from a CIB, and switches VRRP on and off in it. There is no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_address
 

@@ -4,8 +4,6 @@ Each node first shows that the port is free, and that it could move the name. Af
 on one node alone, and the name's servers have to confirm it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """What a user asks of `crm protect` about the probe port and the DNS name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ such as a database's clone, get them through constraints. The name comes last an
 key can stop or move anything else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 

@@ -11,8 +11,6 @@ The plan of the last step is made before the first one, from what the nodes will
 unit, an error gives the plain project back. After a power cut, the record says which node has the project.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any

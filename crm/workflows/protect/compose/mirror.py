@@ -4,8 +4,6 @@ The mirror matches owners by name, but a container knows them by number. So each
 same name and number on both nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Lets the nodes run the steps of `agents.services.compose`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ The spare comes first. The active node restores the policies before it removes t
 the project at a boot.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

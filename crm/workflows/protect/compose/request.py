@@ -1,7 +1,5 @@
 """What a user asks of `crm protect --compose`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Final

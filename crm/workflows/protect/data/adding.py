@@ -5,8 +5,6 @@ in `adopt`, and one transaction gives them to the mount. Until then their origin
 folders takes the pin back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

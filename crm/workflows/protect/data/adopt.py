@@ -12,8 +12,6 @@ Until the fifth step the original counts, and after an error the service runs on
 the configuration and in the nodes' records what is done. It always copies and compares anew.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Judges the answers of two nodes, and chooses the source, the room and the link of a volume. It does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence

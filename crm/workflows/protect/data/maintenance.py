@@ -3,8 +3,6 @@
 None of them keeps a journal. Each asks the nodes what is so, and does what is left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ transaction that switches to the copy needs that token. So the service has not r
 a second command has come between.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Lets the nodes run the steps of `agents.storage.drbd`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any

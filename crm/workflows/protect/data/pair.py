@@ -1,7 +1,5 @@
 """A volume that serves, as its two nodes see it now. The plans of `crm data` begin with that."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

@@ -11,8 +11,6 @@ Theory of operation. The order is:
 A set-up that has not switched to its volume needs no copy. Its disks hold nothing of value, and are freed.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from copy import deepcopy

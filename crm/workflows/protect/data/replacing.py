@@ -10,8 +10,6 @@ Theory of operation. The other node has to serve, with all data. It goes on doin
 A repeated command knows the new disk by its id, and goes on with it.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

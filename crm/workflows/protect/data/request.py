@@ -1,7 +1,5 @@
 """What a user asks of `crm protect --data`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Brings a volume back that may not serve unasked: the last surviving copy, or a damaged file system."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final
 

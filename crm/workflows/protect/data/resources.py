@@ -13,8 +13,6 @@ While the data move, a pin keeps the service on one node. Its id says which copy
 Each change of the phase is one transaction. So no power cut leaves a doubt about the data that count.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ Theory of operation. DRBD has to rest while a disk is copied, so a constraint ke
 spare comes first. It then takes the service over, while the other node saves its file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING

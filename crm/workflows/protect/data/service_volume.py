@@ -1,7 +1,5 @@
 """A service with its volume: what the plans that move its data have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ clone comes first, and the constraints follow when it is promoted. The choice of
 No saved configuration can repeat it later, when that node's files are old.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """Asks the nodes what they have in some folders, and says how that differs."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """What a user asks of the folders of a service."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds and writes the resources for the folders of a service. The user's own edits stay."""
 
-from __future__ import annotations
-
 import itertools
 import shlex
 from collections.abc import Mapping, Sequence

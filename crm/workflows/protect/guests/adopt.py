@@ -6,8 +6,6 @@ commit, so no interruption leaves two parties that start the machine. It returns
 runs on another node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

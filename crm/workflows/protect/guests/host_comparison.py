@@ -1,7 +1,5 @@
 """Compares what the hosts say about a guest. The functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from agents.checks.node_comparison import differing

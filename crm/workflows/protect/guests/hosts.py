@@ -1,7 +1,5 @@
 """Lets the nodes run the steps of `agents.services.guests`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Gives a guest back to libvirt or podman without a stop, in the steps of `crm.workflows.protect.release`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

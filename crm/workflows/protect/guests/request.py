@@ -1,7 +1,5 @@
 """What a user asks of `crm protect` for a guest."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Finds and writes the resources of a guest. The user's own edits stay."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import PurePath

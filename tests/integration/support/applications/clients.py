@@ -3,8 +3,6 @@
 They must run in a thread that has entered the lab's network.
 """
 
-from __future__ import annotations
-
 import imaplib
 import itertools
 import json

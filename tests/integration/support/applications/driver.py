@@ -4,8 +4,6 @@ After each step, every application has to take new writes, and to have the earli
 loss, and only as far as the manual's table says.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import json
 import os

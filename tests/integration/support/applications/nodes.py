@@ -1,7 +1,5 @@
 """Makes two nodes with the applications, as they are before `crm protect`. The host only downloads the packages."""
 
-from __future__ import annotations
-
 import pwd
 import subprocess
 from collections.abc import Iterator, Sequence

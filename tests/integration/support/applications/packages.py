@@ -1,7 +1,5 @@
 """Downloads and installs the applications, and finds the scripts with their settings."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reads the manual's page about applications. The suite takes its commands and its promises from there."""
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 from pathlib import Path

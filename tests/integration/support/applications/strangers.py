@@ -1,7 +1,5 @@
 """Applications of which Vigil knows nothing. They get only `--as-proposed` and the remedies that it prints."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The applications. Each also has a section in the manual's page, and a script in `settings/`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Compare generated configurations: make beside-keepalived OPTIONS="--jobs 4 7 19". Needs root and keepalived."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A client that sends an echo request every 10 ms. The file is also the program that runs in the client's namespace."""
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

@@ -6,8 +6,6 @@ difference that lasts is an error, unless a note of this import announces it for
 kernels must have the same `details`.
 """
 
-from __future__ import annotations
-
 import re
 import statistics
 import subprocess

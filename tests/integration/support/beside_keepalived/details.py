@@ -1,7 +1,5 @@
 """Reads what a system does unasked: flags, names, routes and rules, and how soon addresses and scripts follow."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from datetime import datetime

@@ -7,8 +7,6 @@ address. A boot and a failed check count from the event until all addresses are 
 is useless for all that time. A check fails half an interval after a run, so that chance favours neither system.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import statistics

@@ -6,8 +6,6 @@ A machine's folder is /run/site inside, so all machines of both systems use the 
 starts no process. The switches and machines end with this process, because they wait for the end of their input.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import os

@@ -4,8 +4,6 @@ keepalived itself must have one right result. Timers decide an election between 
 priorities. So nodes boot one after the other, and with three nodes the priorities always differ by 10 or more.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Makes random faults in a lab with a replicated database. Exit code 1: a check has failed. Needs root."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

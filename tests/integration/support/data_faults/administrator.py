@@ -4,8 +4,6 @@ None of it may lose an acknowledged write. So the restore gets all WAL, and nobo
 hand.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 DATA = "/var/lib/postgresql/15/main"

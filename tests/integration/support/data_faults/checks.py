@@ -1,7 +1,5 @@
 """Names what the driver can find wrong."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

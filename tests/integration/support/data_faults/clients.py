@@ -5,8 +5,6 @@ partition cuts that network, so there are clients on both sides. They also find 
 In a lab with a provider, the clients reach both sides at their usual addresses.
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Lets the driver test `crm protect --folder`. The service writes files, and a server on each node reads them."""
 
-from __future__ import annotations
-
 import socket
 import sys
 import time

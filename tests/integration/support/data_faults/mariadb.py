@@ -1,7 +1,5 @@
 """Lets the driver burden MariaDB: long statements, killed commits, used-up connections and a slow keeper."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """What a database administrator does to MariaDB. None of it may lose a write that a client was told of."""
 
-from __future__ import annotations
-
 from data_faults.administrator import MAINTENANCE, Administrator
 
 DATA = "/var/lib/mysql"

@@ -3,8 +3,6 @@
 Node 0 is the primary at the start of the trial, and the others are its standbys. So a line means the same in each run.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Iterator

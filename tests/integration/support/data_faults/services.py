@@ -1,7 +1,5 @@
 """Sets the databases up with their wizards. Each has the resource `db`, an address, and a table for the clients."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """A lab with a database and its clients, and the faults that can happen there."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Takes a snapshot of a node's disk, and puts it back."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 

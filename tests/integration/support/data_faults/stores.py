@@ -1,7 +1,5 @@
 """Connects the recording client to the databases. A connection stays open while its server only refuses writes."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from abc import ABC, abstractmethod

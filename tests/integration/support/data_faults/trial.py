@@ -3,8 +3,6 @@
 The databases and the clients' records are the truth. What Vigil says is only compared with them.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 import time

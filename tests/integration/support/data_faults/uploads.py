@@ -3,8 +3,6 @@
 It answers when the file is on its own disk.
 """
 
-from __future__ import annotations
-
 import os
 import socketserver
 import sys

@@ -4,8 +4,6 @@ A thread reads the disks all the time. A machine has run twice if a boot counts 
 fault, every machine must run, and only those of a host that lost its power may have booted.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Hosts with libvirt and podman, and a guest that counts on its own disk (counter.s)."""
 
-from __future__ import annotations
-
 import shutil
 import struct
 import subprocess

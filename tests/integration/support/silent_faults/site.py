@@ -1,7 +1,5 @@
 """A lab with one workload, its health, and its client."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

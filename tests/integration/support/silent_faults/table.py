@@ -1,7 +1,5 @@
 """Ways to break a service or its failover without telling Vigil."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Services as the manual sets them up, each with a client outside the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

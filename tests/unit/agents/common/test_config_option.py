@@ -1,7 +1,5 @@
 """The daemons read their command line as argparse does, also where they do not load it."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.common.process.config_option import config_option

@@ -1,7 +1,5 @@
 """The work of the cluster has a higher weight, for a limited time, and what it starts has not."""
 
-from __future__ import annotations
-
 import ast
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The log output of daemons: plain lines for a file, priorities for the journal."""
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

@@ -1,7 +1,5 @@
 """Generated methods of dataclasses are cached in a file. They behave the same whatever the file holds."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from dataclasses import FrozenInstanceError, dataclass, replace

@@ -1,7 +1,5 @@
 """A file is replaced as a whole, and a file that is written again needs no new space."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The parser of durations is strict for user input, and as loose as Pacemaker for a CIB."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.common.durations import iso_seconds, loosely, milliseconds

@@ -1,7 +1,5 @@
 """A lasting fault is logged at a limited rate, and hides no other line."""
 
-from __future__ import annotations
-
 import logging
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The rule for what is secret."""
 
-from __future__ import annotations
-
 import random
 import string
 

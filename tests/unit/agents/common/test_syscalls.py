@@ -1,7 +1,5 @@
 """System calls as conda-forge's Python needs them; each is also tried through the C library."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -1,7 +1,5 @@
 """ocf:vigil:Replication with the answers of several versions. test_replicated_databases.py asks real servers."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

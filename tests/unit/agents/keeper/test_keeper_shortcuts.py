@@ -1,7 +1,5 @@
 """The shell agents change a role without Python while the keeper's verdict is good."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Where former data go, whether a new copy fits, and which line of a tool is its error."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

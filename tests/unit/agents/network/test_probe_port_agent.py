@@ -1,7 +1,5 @@
 """ocf:vigil:ProbePort on loopback."""
 
-from __future__ import annotations
-
 import os
 import random
 import socket

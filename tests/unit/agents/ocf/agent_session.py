@@ -4,8 +4,6 @@ Standard input: {"operations": [{"agent", "action", "parameters"}, ...], "rsctmp
 runs a command instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Real runs of the shipped agents and of third-party agents. Agents that change the network get their own namespace."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

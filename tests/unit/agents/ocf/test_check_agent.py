@@ -1,7 +1,5 @@
 """ocf:vigil:Check: a command's result as a node attribute, also when the command hangs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

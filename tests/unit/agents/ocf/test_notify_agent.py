@@ -1,7 +1,5 @@
 """ocf:vigil:Notify runs one command for each change of state. So does the alert that earlier imports use."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The calls to AWS pass against moto, the guide's policy allows just them, and boto3 gets nothing from the machine."""
 
-from __future__ import annotations
-
 import ast
 import json
 import os

@@ -1,7 +1,5 @@
 """Our requests and the mock's answers agree with a public description of Hetzner's API."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import replace

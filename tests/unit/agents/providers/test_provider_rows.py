@@ -1,7 +1,5 @@
 """Both rows of the table, against the mock provider."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

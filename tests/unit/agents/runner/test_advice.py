@@ -1,7 +1,5 @@
 """Warnings about a resource's configuration, given before the resource fails."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.runner.advice import default_times, missing

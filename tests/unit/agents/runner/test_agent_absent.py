@@ -1,7 +1,5 @@
 """Agents and units that cannot run on this node, and scripts that were saved wrongly."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The locale with which an agent starts."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The output of agents is made readable. The samples are real lines of real agents."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from pathlib import Path

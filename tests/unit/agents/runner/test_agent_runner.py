@@ -1,7 +1,5 @@
 """The runner of agents, tested with real processes of scripts written for each test."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """Traced runs of real agents."""
 
-from __future__ import annotations
-
 import asyncio
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An expired certificate is named as the cause of a failure, although the agent does not know it."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 from pathlib import Path

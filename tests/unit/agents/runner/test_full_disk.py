@@ -1,7 +1,5 @@
 """A full disk is named as the cause of a failure, whatever the agent reports."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from pathlib import Path

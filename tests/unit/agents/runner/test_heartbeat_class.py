@@ -1,7 +1,5 @@
 """Scripts of Heartbeat's resource.d, as haresources called them."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

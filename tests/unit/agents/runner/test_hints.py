@@ -1,7 +1,5 @@
 """Hints that explain a failure to the user."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

@@ -3,8 +3,6 @@
 The processes are real.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Agents that are run by hand get the same environment as in the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A file system that should be mounted is named as the cause of a failure."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

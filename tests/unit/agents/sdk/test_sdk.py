@@ -1,7 +1,5 @@
 """Agents written with agents.sdk: the contract around the author's methods, and those that we ship."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """What agents.sdk does when an author's code raises, a score is lost, a library is missing, or a trace is wanted."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import subprocess

@@ -1,7 +1,5 @@
 """A service of agents.sdk does not count as stopped while its process lives, whatever the author's monitor says."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

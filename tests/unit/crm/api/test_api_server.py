@@ -1,7 +1,5 @@
 """Server and both clients over real sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """The location of shadow CIBs. Old shadows are still found. Root's new shadows go where crmsh and playbooks look."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Frames of the local API: any input gives an object or a WireError, and buffers stay within the limit."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -1,7 +1,5 @@
 """An LDAP or DNS server that does not answer delays only those who need it."""
 
-from __future__ import annotations
-
 import asyncio
 import grp
 import os

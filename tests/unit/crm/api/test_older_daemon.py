@@ -1,7 +1,5 @@
 """`CIB_user` works with a daemon that lacks the parameter `as_user`, and gives the user no more permissions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

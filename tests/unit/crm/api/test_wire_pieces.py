@@ -1,7 +1,5 @@
 """An answer that is encoded in pieces is read like any other."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Access control lists. The expected results come from running Pacemaker's cibadmin on the same documents."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """The small operations that lead from one configuration to another."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """Named values are changed in place, and new ones get the ids that people expect."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib import nvpairs, xml

@@ -1,7 +1,5 @@
 """The effect of each operation on a document and its version. A refused operation changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Patches: a patch reproduces its target document byte for byte, or is refused."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Replication of the CIB: replies and their timing, also under partitions, crashes and slow disks."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Sequence
 from typing import Any

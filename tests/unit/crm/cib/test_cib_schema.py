@@ -1,7 +1,5 @@
 """Old syntax is upgraded to its current equivalent. Settings without an equivalent are dropped with a warning."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

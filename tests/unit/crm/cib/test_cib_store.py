@@ -1,7 +1,5 @@
 """The CIB's files: a power cut at any step, damaged files, and the series of earlier versions."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -3,8 +3,6 @@
 The refusal names the feature. Existing objects stay.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from crm.cib import xml

@@ -1,7 +1,5 @@
 """An upgrade goes to the newest schema that the programs on the machine know."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """All mistakes in a configuration are reported at once, each with its place and the expected value."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Parsing and serializing XML: the output is canonical, the size is bounded, and hostile input is refused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

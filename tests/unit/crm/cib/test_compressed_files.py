@@ -1,7 +1,5 @@
 """A CIB file is read whatever it is compressed with, and stays compressed when it is changed."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """The configuration with which a new cluster begins."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

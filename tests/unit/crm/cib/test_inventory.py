@@ -1,7 +1,5 @@
 """The inventory names the resources of the configuration, and follows its changes."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Only a few modules know how a history stores results. All others ask `crm.cib.history` and `crm.cib.states`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

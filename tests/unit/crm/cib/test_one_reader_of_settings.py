@@ -1,7 +1,5 @@
 """Only code that writes, converts or prints XML reads the value of an `nvpair`. All others ask `crm.cib.settings`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A change is confirmed only by reports of the present view, whatever the numbers of the views are."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """A change that was prepared on a copy has exactly the result of a change in place."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A saved CIB replaces the configuration of a running cluster, but never its status."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.cib import operations, xml

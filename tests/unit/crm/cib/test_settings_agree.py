@@ -1,7 +1,5 @@
 """Each setting is written in each form. All parts read the same value, or a commit refuses the form."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from dataclasses import asdict

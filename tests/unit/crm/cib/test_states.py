@@ -3,8 +3,6 @@
 A real executor gets the answers of the agent. Its reports go to the status section and to the interlock.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """One change may add many resources of the same shape. Each is verified as if it were alone."""
 
-from __future__ import annotations
-
 import random
 
 from crm.cib import xml

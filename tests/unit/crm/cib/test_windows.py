@@ -1,7 +1,5 @@
 """Maintenance windows: the command writes them, the policy engine obeys them, and alerts and checks read them."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """A vigil.toml adopts the timers, links and addresses of another node's file, and nothing else."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

@@ -1,7 +1,5 @@
 """Certificates of the cluster's own authority, checked by gRPC itself: which peers may connect to each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent import futures
 from contextlib import contextmanager

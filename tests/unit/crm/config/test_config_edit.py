@@ -1,7 +1,5 @@
 """Nodes are added, removed and renamed in a hand-written file. Its comments stay."""
 
-from __future__ import annotations
-
 import json
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Host names become addresses before the daemons start, also while no name server answers."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 Each message names the place and the likely mistake. All mistakes are reported at once.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

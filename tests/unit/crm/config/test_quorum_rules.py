@@ -1,7 +1,5 @@
 """Quorum rules: valid combinations, derived values, and timers derived from the wanted failover time."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

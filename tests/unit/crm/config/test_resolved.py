@@ -1,7 +1,5 @@
 """The checked form of a vigil.toml is cached. It is reused only for the same file and host."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

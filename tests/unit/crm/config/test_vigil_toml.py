@@ -1,7 +1,5 @@
 """vigil.toml: all problems are reported at once with line and key, and a rendered file loads again."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

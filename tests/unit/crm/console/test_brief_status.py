@@ -1,7 +1,5 @@
 """A status made from a shortened CIB equals the status made from the full CIB, for all or some resources."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The commands behind buttons are parsed and simulated. All other commands are refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.common.ipc.errors import ApiError

@@ -1,7 +1,5 @@
 """A switch to a standby that lacks data needs the user's consent, by button and by configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Pages without a cluster: access control and security headers."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable

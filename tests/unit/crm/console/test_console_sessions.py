@@ -1,7 +1,5 @@
 """Tokens of the web console are signed, have one purpose, expire, and can be revoked."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.daemon.auth.sessions import LINK_S, SESSION_S, InvalidTokenError, Kind, Sessions

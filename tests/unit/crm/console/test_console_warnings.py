@@ -1,7 +1,5 @@
 """The console has the warnings that `crm` has for the same command or edit."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

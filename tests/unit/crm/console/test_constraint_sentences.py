@@ -1,7 +1,5 @@
 """Constraints in words."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.admin.editing.grammar.statements import parse

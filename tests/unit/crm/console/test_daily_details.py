@@ -1,7 +1,5 @@
 """Proxies, advice, charts, and the beginning of an outage."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 import pytest

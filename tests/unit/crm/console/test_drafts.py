@@ -1,7 +1,5 @@
 """Changes of the configuration that are tried before they are committed."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.admin.verbs.documents import DocumentTarget

@@ -3,8 +3,6 @@
 A story has a title, ordered steps, and the downtime of services.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from crm.console.event_groups import stories

@@ -1,7 +1,5 @@
 """A form makes the change that its user means, and no other. The shell's commands for it give the same result."""
 
-from __future__ import annotations
-
 import random
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The headline says which services run. For a service that is down, it says since when and why."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from crm.health.codes import Code

@@ -1,7 +1,5 @@
 """Secrets that a user has typed never appear in a page, and are not lost on submission."""
 
-from __future__ import annotations
-
 import random
 import string
 

@@ -1,7 +1,5 @@
 """History says what people did, and its pages leave nothing out."""
 
-from __future__ import annotations
-
 import random
 import time
 from copy import deepcopy

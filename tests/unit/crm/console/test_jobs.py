@@ -1,7 +1,5 @@
 """An action runs once for each plan, and always ends."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

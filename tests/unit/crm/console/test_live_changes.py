@@ -1,7 +1,5 @@
 """A page reloads each resource that has a new result on any node."""
 
-from __future__ import annotations
-
 from crm.console.live import Changed
 from crm.core.controller.status import Attributes, ForgetResource, Operation
 from crm.core.controller.transitions.graph import ResourceDefinition

@@ -1,7 +1,5 @@
 """A login needs a certificate of this cluster and its key. Failed attempts are limited."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

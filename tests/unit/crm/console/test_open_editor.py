@@ -1,7 +1,5 @@
 """A commit changes only what its author has changed."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

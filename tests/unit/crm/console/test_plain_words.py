@@ -1,7 +1,5 @@
 """Words of the pages for somebody who has never operated a cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

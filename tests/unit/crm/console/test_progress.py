@@ -1,7 +1,5 @@
 """The pages before and after an action."""
 
-from __future__ import annotations
-
 from crm.admin.verbs.documents import DocumentTarget
 from crm.cib import xml
 from crm.console.commands import understand

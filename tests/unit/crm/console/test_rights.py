@@ -1,7 +1,5 @@
 """A page has the buttons that the access control lists permit, and showing it changes nothing."""
 
-from __future__ import annotations
-
 import re
 import time
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Members complete their availability records through the DC, and by themselves if it cannot help."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

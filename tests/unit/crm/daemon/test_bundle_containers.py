@@ -1,7 +1,5 @@
 """A container is configured with Pacemaker's parameters. Its agent gets Vigil's equivalents."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

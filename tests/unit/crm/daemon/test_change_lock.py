@@ -1,7 +1,5 @@
 """Two administrators change the list of nodes at the same time, on different nodes. At most one change begins."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

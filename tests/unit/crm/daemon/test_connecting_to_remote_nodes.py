@@ -1,7 +1,5 @@
 """The behaviour of a member while a remote node does not answer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

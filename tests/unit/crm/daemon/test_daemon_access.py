@@ -1,7 +1,5 @@
 """Access control lists on the local API, for every method and every kind of caller."""
 
-from __future__ import annotations
-
 import asyncio
 import grp
 import os

@@ -1,7 +1,5 @@
 """The daemon's services for agents: it provides their commands, and reads their metadata."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Coroutine

@@ -1,7 +1,5 @@
 """Parts of the daemon by themselves: the journal, the inputs of decisions, the policy worker."""
 
-from __future__ import annotations
-
 import asyncio
 import bz2
 import contextlib

@@ -1,7 +1,5 @@
 """Which clusters let both halves of an even split go on, so that one of them has to hold back its fencing."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The daemon around the executor: an error of ours in one operation."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from unittest.mock import Mock

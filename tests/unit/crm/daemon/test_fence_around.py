@@ -1,7 +1,5 @@
 """Evidence about a node that a fence device reports as off: its heartbeats, and its block on the quorum disk."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any, cast

@@ -3,8 +3,6 @@
 A node is fenced once, whichever members ask.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace

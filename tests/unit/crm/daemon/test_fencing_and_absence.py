@@ -1,7 +1,5 @@
 """A fencing explains only the absence that it belongs to, at every member."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 

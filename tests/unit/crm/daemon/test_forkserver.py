@@ -1,7 +1,5 @@
 """A command behaves the same in the warm process as on its own: output, exit code, environment and signals."""
 
-from __future__ import annotations
-
 import array
 import asyncio
 import contextlib

@@ -1,7 +1,5 @@
 """The policy worker sends a graph to the daemon in pieces. The graph is unchanged, and the loop runs in between."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

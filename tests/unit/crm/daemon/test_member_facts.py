@@ -1,7 +1,5 @@
 """A member looks at itself once for the questions that follow a view, and each time if a fault is involved."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """The attribute methods of the API: the nodes that they accept, and their handling of permanent attributes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Nothing changes a large CIB while a thread reads it."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """Operations are prepared before they run: secrets are filled in, and fence devices get their monitor settings."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The order of the CIB's writes to disk."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from pathlib import Path

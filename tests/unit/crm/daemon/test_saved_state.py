@@ -1,7 +1,5 @@
 """What a crm keeps for its successor is up to date, or missing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from crm.daemon.base.saved_state import SavedValues

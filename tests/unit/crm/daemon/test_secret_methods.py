@@ -1,7 +1,5 @@
 """Each node keeps secrets in files that only root can read. A checksum reveals a damaged copy."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A secret and its sum are two files. They have to fit whenever the power fails."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The conditions under which a node may assume that another one has reset itself by its watchdog."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace

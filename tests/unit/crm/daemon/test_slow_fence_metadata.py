@@ -1,7 +1,5 @@
 """A fence agent on a busy machine needs long to describe itself."""
 
-from __future__ import annotations
-
 import asyncio
 
 from agents.types import AgentId, ExecStatus, Operation, OperationResult

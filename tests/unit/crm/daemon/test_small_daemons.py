@@ -1,7 +1,5 @@
 """The daemons of a node run for years, so they load no large module that they do not need."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """A process that vigild starts can always be found by the next vigild, and it restarts with priority."""
 
-from __future__ import annotations
-
 import os
 import signal
 from concurrent.futures import ThreadPoolExecutor

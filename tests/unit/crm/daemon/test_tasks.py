@@ -1,7 +1,5 @@
 """Background tasks of the daemons report their errors, and can be ended together."""
 
-from __future__ import annotations
-
 import asyncio
 
 from crm.daemon.base.tasks import Tasks

@@ -1,7 +1,5 @@
 """The weight of a node's resources, for a tie-breaker that prefers the side that runs more."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.daemon.controller.tiebreak_facts import weight

@@ -1,7 +1,5 @@
 """A change of nodes or settings that has begun is completed, whatever happens to the client that asked for it."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """Reading versions of the CIB incrementally gives the same trees as parsing each version."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """An attribute in the text of a document."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

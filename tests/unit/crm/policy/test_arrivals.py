@@ -2,8 +2,6 @@
 (`crm.cib.records.live_migrations`).
 """
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.cib import xml

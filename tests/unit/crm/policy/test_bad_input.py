@@ -2,8 +2,6 @@
 input stays unchanged, and a second run gives the same result.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

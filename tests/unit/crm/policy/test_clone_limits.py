@@ -1,7 +1,5 @@
 """A clone may have thousands of instances. A number that can only be a mistake is reduced."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """A service that keeps crashing moves with its address, but never loses its last node."""
 
-from __future__ import annotations
-
 from itertools import groupby
 
 import pytest

@@ -1,7 +1,5 @@
 """A resource with exclusive discovery is probed only on the nodes that its constraints name."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """A failure that has expired does not show that its resource has stopped on a member that cannot be probed."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_arrivals import ABSENT, DUMMY, history, operation, state

@@ -1,7 +1,5 @@
 """Failed operations, as displays list them."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.cib import xml

@@ -1,7 +1,5 @@
 """A living node that the fencing budget spares blocks only the resource that failed there."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_arrivals import DUMMY, history, operation, state

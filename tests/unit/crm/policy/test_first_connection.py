@@ -1,7 +1,5 @@
 """A machine that nobody has seen since the cluster started may run services. Its probes come before their starts."""
 
-from __future__ import annotations
-
 import pytest
 from test_arrivals import DUMMY, history, operation, state
 

@@ -1,7 +1,5 @@
 """Which of two history entries is newer, and which operations are in effect."""
 
-from __future__ import annotations
-
 from functools import cmp_to_key
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Intervals, timeouts, dates and durations, as lenient as configurations have come to rely on."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The work for a decision grows with the number of a group's members, and not with its square."""
 
-from __future__ import annotations
-
 import call_count
 import pytest
 from lxml import etree

@@ -1,7 +1,5 @@
 """A remote node is lost. Resources that may run there wait until it is fenced, and no others do (FIELD row 102)."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_arrivals import ABSENT, DUMMY, REMOTE, connection, history, operation, state

@@ -1,7 +1,5 @@
 """A resource that may run unseen is probed, also in a cluster without startup probes."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

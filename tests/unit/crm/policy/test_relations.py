@@ -1,7 +1,5 @@
 """Relations between actions: adding them, the effect of their bits, and breaking loops."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Rules: when their conditions hold, and when their result will change."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

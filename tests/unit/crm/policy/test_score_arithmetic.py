@@ -1,7 +1,5 @@
 """Shares of scores are computed in single precision. A slow version with exact fractions gives the expected results."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import pytest

@@ -1,7 +1,5 @@
 """Code cites sections of docs/internals/policy-engine/ by name: `(spec: Choosing a node)`. Each of them exists."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

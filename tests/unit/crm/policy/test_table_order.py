@@ -1,7 +1,5 @@
 """The order of Pacemaker's hash tables, compared with the output of `crm_simulate -U` for these attribute names."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

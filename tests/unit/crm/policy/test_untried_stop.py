@@ -2,8 +2,6 @@
 (`crm.policy.history.onfail`).
 """
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Commands end cleanly when their terminal closes or their output cannot be written."""
 
-from __future__ import annotations
-
 import errno
 import io
 import os

@@ -1,7 +1,5 @@
 """An encrypted backup file returns its content, or says clearly why it cannot be opened."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from pathlib import Path

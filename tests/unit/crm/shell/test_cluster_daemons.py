@@ -1,7 +1,5 @@
 """The states of a node's daemons: running, starting, ending or ended."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

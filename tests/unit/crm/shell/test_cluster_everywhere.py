@@ -1,7 +1,5 @@
 """Commands for all nodes use the right addresses, and never give a node the identity of another."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`crm cluster health` and `doctor` name files that the wrong users can read or change."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A restart of the last running node says that the absent ones may be fenced."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import cast
 

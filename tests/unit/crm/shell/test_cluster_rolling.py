@@ -1,7 +1,5 @@
 """An update that is interrupted at any moment can be resumed. It updates the local node last."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The stored form of a rolling update, and who may change it."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 

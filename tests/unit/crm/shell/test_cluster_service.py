@@ -1,7 +1,5 @@
 """The commands for this node's daemons use systemd where it runs them, also with drop-ins and unusual places."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

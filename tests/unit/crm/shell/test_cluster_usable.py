@@ -1,7 +1,5 @@
 """`crm cluster health` and `restart` know whether this node's daemons could start again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

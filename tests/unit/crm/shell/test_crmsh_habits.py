@@ -1,7 +1,5 @@
 """The commands and files of crmsh users, in all their spellings, mean the same here as in crmsh."""
 
-from __future__ import annotations
-
 import bz2
 import random
 import re

@@ -1,7 +1,5 @@
 """docs/crmsh.md covers each command of crmsh: it works the same here, or the page names its replacement."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Health names a handler of DRBD that does not fit the kernel's version, or that gives up too early."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The first configuration of a new cluster has defaults, which must not reach an existing cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import Mock
 

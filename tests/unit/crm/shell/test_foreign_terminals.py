@@ -1,7 +1,5 @@
 """Commands work where the locale does not know all characters of the configuration."""
 
-from __future__ import annotations
-
 import os
 import pty
 import subprocess

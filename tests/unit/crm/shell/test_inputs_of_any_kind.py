@@ -1,7 +1,5 @@
 """Compressed, deeply nested and foreign input, for every command that reads the same kind of file."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import lzma

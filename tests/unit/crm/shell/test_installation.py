@@ -1,7 +1,5 @@
 """The files of an installation, their record, the choice of PAM's rules, and the checks of `make dist`."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

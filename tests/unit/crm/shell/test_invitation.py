@@ -1,7 +1,5 @@
 """A machine gets the cluster's files only with a token, and only from the member that made the token."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """With --json, standard output is one object, and the exit code is that of the text."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The work of a command grows with the number of resources, and not with its square."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

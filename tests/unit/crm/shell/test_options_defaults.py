@@ -1,7 +1,5 @@
 """The reference page has the same defaults as the code: setting an option to its default changes no decision."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 

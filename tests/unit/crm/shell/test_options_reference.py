@@ -1,7 +1,5 @@
 """The reference page of options matches the tables, and the tables match the code."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Pasted text acts like typed text. The shell runs in a real terminal, with and without bracketed paste."""
 
-from __future__ import annotations
-
 import os
 import pty
 import random

@@ -1,7 +1,5 @@
 """No command of the whole tree writes under `--preview`, and a dry run refuses what the real run refuses."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A configuration that is saved during a rolling update does not bring that update's standby back later."""
 
-from __future__ import annotations
-
 import pytest
 from test_cluster_rolling_state import UPDATE, cib
 

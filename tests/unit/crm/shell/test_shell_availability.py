@@ -1,7 +1,5 @@
 """`crm availability` without a cluster: text, page and JSON from event files, and pages of records from a cluster."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from pathlib import Path

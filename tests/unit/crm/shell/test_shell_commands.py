@@ -1,7 +1,5 @@
 """The `crm` command on a CIB file: its output, its changes, and its exit codes."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

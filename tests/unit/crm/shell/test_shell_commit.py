@@ -1,7 +1,5 @@
 """Commits to a CIB that others change, too. Their changes are never lost, and ours are never half done."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

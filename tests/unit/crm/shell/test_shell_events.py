@@ -2,8 +2,6 @@
 for programs.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

@@ -1,7 +1,5 @@
 """`crm history`: the records of the cluster by transition, resource and node."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The interactive shell: levels, collected edits, scripts, completion; the prompt itself through a pipe."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

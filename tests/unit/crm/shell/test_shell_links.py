@@ -1,7 +1,5 @@
 """The output of `crm cluster links` and `crm cluster doctor`. The findings themselves are tested in real networks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Words with a colour on a terminal, and none elsewhere."""
 
-from __future__ import annotations
-
 import re
 import sys
 

@@ -1,7 +1,5 @@
 """A command shows its consequences in advance. It never asks about the objects that the user has named."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from pathlib import Path

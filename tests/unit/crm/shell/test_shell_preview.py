@@ -1,7 +1,5 @@
 """Previews of the cluster's reaction to a change, on a CIB in a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Every command accepts `--reason`, and every client passes it on. The reason ends with its command."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from types import SimpleNamespace

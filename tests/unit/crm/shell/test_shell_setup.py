@@ -1,7 +1,5 @@
 """Making and joining clusters: everything is checked first, and a failure leaves nothing behind."""
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

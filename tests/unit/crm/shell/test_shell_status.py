@@ -1,7 +1,5 @@
 """`crm status`: the data that it reads from a CIB and from the daemon, and how it draws them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

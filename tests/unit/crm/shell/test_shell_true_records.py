@@ -1,7 +1,5 @@
 """Records are matched with the right node, reason and time."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Commands and forecasts while an operation is still under way."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Replays of past decisions: the same engine decides the same, and differences from another engine are shown."""
 
-from __future__ import annotations
-
 import bz2
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What would keep the daemons of a node from starting is found without starting them."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

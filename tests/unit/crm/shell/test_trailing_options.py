@@ -1,7 +1,5 @@
 """`--force` and `--reason` work before a command and after it, also after a statement of the configure language."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`crm help` explains every finding, and shows every page of the manual."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A script may repeat `init` and `join`, and what they write passes Vigil's own checks."""
 
-from __future__ import annotations
-
 import os
 import re
 from concurrent.futures import ThreadPoolExecutor

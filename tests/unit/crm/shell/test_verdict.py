@@ -1,7 +1,5 @@
 """People and programs get the same verdict of health, and it is good only if everything is known to be well."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

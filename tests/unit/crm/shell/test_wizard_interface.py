@@ -1,7 +1,5 @@
 """Wizards refuse an interface that this node does not have."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.shell.commands.script import check_interface

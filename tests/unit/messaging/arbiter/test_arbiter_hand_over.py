@@ -1,7 +1,5 @@
 """A leaving node waits for the arbiter's answer about this leave. Older answers and reports do not count."""
 
-from __future__ import annotations
-
 import pytest
 from arbiter_world import INTERVAL_MS, config_of
 

@@ -1,7 +1,5 @@
 """`vigil-arbiter` and its client, over real TLS on loopback: authentication, answers, and stored state."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -5,8 +5,6 @@ The verdict on quorum arrives separately, later. Partitions, merges, deaths and 
 is in the test's name.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from itertools import pairwise, takewhile

@@ -1,7 +1,5 @@
 """What the daemon stores until the next boot never claims more than the daemon knows."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

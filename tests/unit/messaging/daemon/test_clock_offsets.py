@@ -1,7 +1,5 @@
 """Members whose clocks differ are named; a late message alone proves nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from messaging.daemon.clock_offsets import TOLERATED_MS, ClockOffsets

@@ -1,7 +1,5 @@
 """A disk that does not answer stops neither the heartbeats nor the log. The newest state reaches it afterwards."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """The daemon's stored state, on real files."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

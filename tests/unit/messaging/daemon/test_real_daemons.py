@@ -1,7 +1,5 @@
 """Messaging daemons as processes, on real sockets: views, order, death, foreign packets."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import json

@@ -1,7 +1,5 @@
 """Encryption and the rotation of keys between real daemons."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from pathlib import Path

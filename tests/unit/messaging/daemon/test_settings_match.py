@@ -1,7 +1,5 @@
 """Members whose vigil.toml differs are named, unless the difference is only a change on its way."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Lost pings count for a short time by themselves, and after that while a living member cannot be heard."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 import pytest

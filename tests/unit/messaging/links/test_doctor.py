@@ -1,7 +1,5 @@
 """The messages between nodes that test the network. Directions are kept apart, and invalid frames change nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

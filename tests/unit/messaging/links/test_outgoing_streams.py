@@ -1,7 +1,5 @@
 """A stream to another node uses this node's own address on the link, and segments that every path takes."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

@@ -2,8 +2,6 @@
 pseudo-terminals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import tracemalloc

@@ -1,7 +1,5 @@
 """The choice of members from the connectivity matrix: all nodes compute the same sets, and these are the best ones."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

@@ -2,8 +2,6 @@
 its own messages.
 """
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 from messaging.effects import CrmMulticast, Notify

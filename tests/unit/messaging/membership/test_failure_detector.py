@@ -1,7 +1,5 @@
 """A peer becomes late, dead, or alive again. A node that was itself delayed excuses the silence of its peers."""
 
-from __future__ import annotations
-
 from messaging.membership.failure_detector import Change, FailureDetector, Liveness
 
 

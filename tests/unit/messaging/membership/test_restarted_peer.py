@@ -1,7 +1,5 @@
 """A restart makes no number start again: neither that of a channel, nor that of a view."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

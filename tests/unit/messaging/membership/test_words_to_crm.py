@@ -1,7 +1,5 @@
 """Every event from messaging reaches crm unchanged."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 import pytest

@@ -1,7 +1,5 @@
 """A node that starts alone knows whether it has the newest state, and never claims it wrongly after a crash."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

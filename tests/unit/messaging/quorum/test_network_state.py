@@ -1,7 +1,5 @@
 """The check whether a node still has its network: its timing rules, the choice of witnesses, and the packets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The verdict on quorum, against a second version that is slow, long and obvious."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

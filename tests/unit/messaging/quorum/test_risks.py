@@ -1,7 +1,5 @@
 """Risks to quorum at the next fault are reported in advance, and only if they are real."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Heuristics are command lines, as in qdiskd. They decide whether a node asks an arbiter for its vote."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The quorum disk with real files: blocks, labels, and two and more tie-breakers at once on one disk."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

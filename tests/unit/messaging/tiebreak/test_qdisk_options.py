@@ -1,7 +1,5 @@
 """Heuristics, scores and `master_wins` of the quorum disk, with real files and real programs."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

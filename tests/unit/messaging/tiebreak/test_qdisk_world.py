@@ -5,8 +5,6 @@ clock, or until it says otherwise; the world compares all nodes at every moment,
 on purpose, to show that the world would notice.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

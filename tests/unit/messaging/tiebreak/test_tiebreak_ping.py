@@ -1,7 +1,5 @@
 """The ping tie-breaker, with real sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """The watchdog: when it is fed, what may be presumed of a lost node, and a real pipe as its device."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -1,7 +1,5 @@
 """A channel loses nothing and repeats nothing while streams break and come back."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Packets: each is accepted once and unchanged, everything else is counted and has no effect."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Iterator

@@ -2,8 +2,6 @@
 next run finishes the rotation.
 """
 
-from __future__ import annotations
-
 import json
 import random
 
@@ -328,6 +326,6 @@ def test_invalid_messages_change_nothing(document: dict[str, object]) -> None:
     document["keys"] = random.Random(str(document)).choice(["ask", "add", "switch", "retire", "answer", "what"])
     try:
         effects = cluster.nodes[2].on_document(1, document, SECRET, 0)
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return
     assert not any(isinstance(effect, Adopt) and len(effect.keys) != 1 for effect in effects)

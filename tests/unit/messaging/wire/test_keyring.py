@@ -1,7 +1,5 @@
 """Key files: the accepted formats, the refusals, and their messages."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

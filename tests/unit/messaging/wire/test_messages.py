@@ -1,7 +1,5 @@
 """Messages between members: encoding and decoding are inverse, and nothing else decodes."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 

@@ -1,7 +1,5 @@
 """Streams: both ends authenticate, and a record is valid only in its own place."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Iterator

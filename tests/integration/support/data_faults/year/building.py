@@ -1,7 +1,5 @@
 """Installs machines with systemd, and sets the site up with the commands that a user types."""
 
-from __future__ import annotations
-
 import dataclasses
 import subprocess
 import sys

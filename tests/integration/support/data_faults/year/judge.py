@@ -4,8 +4,6 @@ The times are those that docs/reference/alerts.md and the checks promise. They a
 product does not change its judge.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import re

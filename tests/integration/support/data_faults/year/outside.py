@@ -1,7 +1,5 @@
 """What stands outside the site: the clients of its web services, and the chat that gets its alerts."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -4,8 +4,6 @@ Questions to the cluster cost processor time. So health is asked for while a cli
 once at the end. After an accident a person tidies up, as the findings ask. After planned work nobody does.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

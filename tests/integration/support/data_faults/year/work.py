@@ -1,7 +1,5 @@
 """The accidents and the work of a year. Each step types what the manual says, and tells the judge what to expect."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait

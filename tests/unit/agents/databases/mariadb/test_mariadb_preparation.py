@@ -1,7 +1,5 @@
 """What the wizard finds out about the keys of encrypted tables, before it stops a server."""
 
-from __future__ import annotations
-
 import os
 import pwd
 

@@ -4,8 +4,6 @@ A seed chooses the events. Any fault can come between two steps of a keeper. The
 primary, as a wrong constraint would. One node of a pair always has quorum. The judge is the set of acknowledged writes.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The answers of ocf:vigil:PostgreSQL to load balancers, and the texts that it shares with `crm database`."""
 
-from __future__ import annotations
-
 import random
 import socket
 from contextlib import ExitStack, closing, suppress

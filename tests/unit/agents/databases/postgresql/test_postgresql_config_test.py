@@ -1,7 +1,5 @@
 """Which settings are left out after their trials, and what a late probe means."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.common.formats import postgresql_settings

@@ -1,7 +1,5 @@
 """The parameters of ocf:vigil:PostgreSQL, the files that it writes, and when it takes a record as stored."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

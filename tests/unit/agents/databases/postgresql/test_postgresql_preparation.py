@@ -1,7 +1,5 @@
 """What the wizard does to the folders of a future standby."""
 
-from __future__ import annotations
-
 from agents.databases.setup import postgresql
 from agents.databases.setup.job import Job
 

@@ -1,7 +1,5 @@
 """What ocf:vigil:PostgreSQL proves about a copy: who has made it writable, its replay, and its start."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

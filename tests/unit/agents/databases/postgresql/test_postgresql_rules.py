@@ -1,7 +1,5 @@
 """The safety protocol of ocf:vigil:PostgreSQL: in a model with random faults, and in single situations."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """When the keeper of a name updates it, and what it reports."""
 
-from __future__ import annotations
-
 from agents.common.formats.name_attribute import Standing
 from agents.network.names.keeper import run_command
 from agents.network.names.rules import CHECK_S, RENEW_S, SPREAD_S, Rules, Sight

@@ -1,7 +1,5 @@
 """Updates and questions with a real Knot on loopback, and keys from its keymgr. No resolver is asked."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from dataclasses import replace

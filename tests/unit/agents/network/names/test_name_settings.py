@@ -1,7 +1,5 @@
 """The parameters of a DNS name, and the key files as people have them."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 

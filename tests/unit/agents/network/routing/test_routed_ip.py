@@ -1,7 +1,5 @@
 """Routed addresses without a network: the settings, the wizard, the status, and the hashing of a farm."""
 
-from __future__ import annotations
-
 import ipaddress
 import random
 import shlex

@@ -1,7 +1,5 @@
 """VRRP's packets, settings and state machine. The lab tests put them beside keepalived."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address

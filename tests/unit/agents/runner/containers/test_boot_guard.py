@@ -1,7 +1,5 @@
 """What the guard of a starting unit does to Docker's files."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Which containers the commands of a unit name, and what the monitor makes of their states."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

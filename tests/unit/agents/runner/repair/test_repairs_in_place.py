@@ -1,7 +1,5 @@
 """When a node repairs a resource in place, with a made-up agent and a database of dpkg in a folder."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A mock of Docker's HTTP API on a socket, and of the two commands of Compose that a start uses."""
 
-from __future__ import annotations
-
 import json
 import re
 import socketserver

@@ -1,7 +1,5 @@
 """The choice of a primary uses what each present node knows about its disk."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

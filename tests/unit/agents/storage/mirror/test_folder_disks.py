@@ -1,7 +1,5 @@
 """A node finds out what has happened to its files, with a keeper and without one."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import random

@@ -1,7 +1,5 @@
 """What a spare is still owed: renamed content, files that fail, and files with holes."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which copy of some folders may serve, and which names belong to them."""
 
-from __future__ import annotations
-
 import os
 import random
 import sqlite3

@@ -1,7 +1,5 @@
 """A store is told from a log, a lock and an upload by its use. The files and their writers are real."""
 
-from __future__ import annotations
-
 import mmap
 import os
 import random

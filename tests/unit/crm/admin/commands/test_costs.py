@@ -1,7 +1,5 @@
 """The table of costs is complete, documented, and the only way from a client to a cost."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -7,8 +7,6 @@ CIB to text and back must lose nothing, and loading the shown text must not chan
 are printed. The exit code is 1 if anything is lost.
 """
 
-from __future__ import annotations
-
 import difflib
 import sys
 from pathlib import Path

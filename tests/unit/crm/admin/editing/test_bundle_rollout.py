@@ -1,7 +1,5 @@
 """A bundle keeps serving during a change of its image, and while one of its nodes is away."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Valid configurations that would lose data at the first failure get a warning. Textbook configurations get none."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

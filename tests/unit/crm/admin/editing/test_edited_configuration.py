@@ -1,7 +1,5 @@
 """Editing a configuration with statements: create, update, replace, delete and rename. Other objects stay unchanged."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

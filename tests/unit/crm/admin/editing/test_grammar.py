@@ -1,7 +1,5 @@
 """The configure language: what it means as CIB elements, and that printing it gives the same text again."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

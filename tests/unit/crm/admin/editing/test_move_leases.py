@@ -1,7 +1,5 @@
 """A move or ban is a lease. It records its owner and its end, and is removed after it has expired."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

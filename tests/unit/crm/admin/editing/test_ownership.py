@@ -1,7 +1,5 @@
 """No file and no earlier version changes what the cluster owns, or loses a secret that it does not show."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

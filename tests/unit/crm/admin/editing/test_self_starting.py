@@ -1,7 +1,5 @@
 """Resources that systemd can start without the cluster are named, with the command that prevents it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

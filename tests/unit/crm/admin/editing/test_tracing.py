@@ -1,7 +1,5 @@
 """`crm resource trace` and `untrace` as edits."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.admin.editing import tracing

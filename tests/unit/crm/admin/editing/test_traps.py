@@ -1,7 +1,5 @@
 """Advice names the affected resources, and the policy engine confirms them. The suggested fix removes the advice."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """A machine that lacks an agent is named, and resources that others run for it are left out."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

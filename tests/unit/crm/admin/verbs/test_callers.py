@@ -1,7 +1,5 @@
 """Programs that would not get Vigil's commands are found, and no others."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """A commit succeeds only on the configuration that was read."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What `crm database` shows, refuses and writes."""
 
-from __future__ import annotations
-
 import time
 from types import SimpleNamespace
 

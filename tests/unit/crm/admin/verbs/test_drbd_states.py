@@ -3,8 +3,6 @@
 The texts for DRBD 8.4 are shortened from real ones. Those with two peers follow the format of DRBD 9.
 """
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The ban of a restart whose node died is removed; other constraints and the ban of a running restart stay."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """What status and commands say about the copies of ocf:vigil:Folders."""
 
-from __future__ import annotations
-
 import pytest
 from test_old_data import Paper
 

@@ -1,7 +1,5 @@
 """`crm status` shows the reason that was given for the last change, for one day."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

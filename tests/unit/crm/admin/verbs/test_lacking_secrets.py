@@ -1,7 +1,5 @@
 """A secret value is a file of each node. The configuration can refer to one that this node does not have."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

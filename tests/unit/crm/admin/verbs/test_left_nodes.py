@@ -1,7 +1,5 @@
 """A node whose services keep running after it has left is not removed, because they would start elsewhere as well."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A DC of an earlier version does not look when a maintenance ends, so the command passes on what it has found."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.admin.verbs import maintenance_check

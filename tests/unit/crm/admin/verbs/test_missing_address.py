@@ -1,7 +1,5 @@
 """A service cannot use its address. The right fix depends on which component sets the address."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

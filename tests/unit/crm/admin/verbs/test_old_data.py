@@ -3,8 +3,6 @@
 Each test is a story in a cluster on paper. The judge is the policy engine: where is the primary when it is idle?
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """A node whose own interface is off says so, and does not call all others lost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

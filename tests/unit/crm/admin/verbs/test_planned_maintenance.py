@@ -1,7 +1,5 @@
 """A maintenance for now begins at once and lasts, whatever is planned. The policy engine is the judge."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """What status, commands, `crm why` and rehearsals say about the copies of ocf:vigil:PostgreSQL."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

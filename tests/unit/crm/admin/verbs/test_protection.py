@@ -1,7 +1,5 @@
 """Edits that end the cluster's care for services say so."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from lxml import etree

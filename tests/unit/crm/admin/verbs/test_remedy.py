@@ -1,7 +1,5 @@
 """A remedy is a list of steps with commands, and its own text."""
 
-from __future__ import annotations
-
 import ast
 import copy
 import json

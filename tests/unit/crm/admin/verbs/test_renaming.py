@@ -1,7 +1,5 @@
 """After a rename everything in the configuration means the node by its new name, and it can still be fenced."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The lag of standbys according to the agents' records, and the switches that would lose data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

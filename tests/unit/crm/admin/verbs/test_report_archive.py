@@ -1,7 +1,5 @@
 """The files of another node are unpacked only into the report's folder."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from pathlib import Path

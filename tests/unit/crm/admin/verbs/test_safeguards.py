@@ -1,7 +1,5 @@
 """Edits that remove fencing or the need for quorum say what that costs."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

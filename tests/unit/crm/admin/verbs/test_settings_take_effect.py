@@ -1,7 +1,5 @@
 """A setting that was accepted takes effect, or the command says why not. The policy engine is the judge."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Stops that nearly needed their whole timeout: status names them although the resource has started again."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_replication import cib

@@ -1,7 +1,5 @@
 """A repeated message of an agent is printed once."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.health.status.words import for_several, once, where_mounted

@@ -1,7 +1,5 @@
 """`crm status` begins with the service that is down, and names the command that explains it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from crm.health.codes import Code

@@ -1,7 +1,5 @@
 """Spans that people type, counted from a point in time."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """An operation that is under way has no time of its own. The status derives it from the operation before it."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

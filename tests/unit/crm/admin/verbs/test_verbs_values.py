@@ -1,7 +1,5 @@
 """Values of resources and nodes, options, tickets, shadows: on a document, and on a file that stays the same file."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import Any

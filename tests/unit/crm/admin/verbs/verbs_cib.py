@@ -1,7 +1,5 @@
 """A small configuration for tests of verbs, and helpers that show their results as text."""
 
-from __future__ import annotations
-
 from lxml import etree
 
 from crm.admin.verbs.documents import DocumentTarget

@@ -1,7 +1,5 @@
 """Delayed and private attributes. The tables of all members receive the same messages in the same order."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

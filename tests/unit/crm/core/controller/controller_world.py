@@ -3,8 +3,6 @@
 Executors only store their orders, and the test sets the results. The policy engine is a function that the test gives.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Node attributes across view changes: delayed values, private values, and answers to clients."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from controller_world import NOTHING, Node, World

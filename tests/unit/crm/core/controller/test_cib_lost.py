@@ -1,7 +1,5 @@
 """A node has only damaged copies of the CIB. It adopts the copy of the other members and never offers its own."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from controller_world import World, graph

@@ -1,7 +1,5 @@
 """The history that a cleanup or refresh removes, and the history that it must keep."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

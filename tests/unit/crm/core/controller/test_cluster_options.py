@@ -1,7 +1,5 @@
 """Cluster options that the controller obeys beside the policy engine."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import World, idle
 

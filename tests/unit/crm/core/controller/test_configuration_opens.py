@@ -4,8 +4,6 @@ An agent that promotes a database writes which copy is the latest, and waits for
 closed until the agent ended, they would deadlock.
 """
 
-from __future__ import annotations
-
 from controller_world import NOTHING, World, graph, rsc_op
 from lxml import etree
 

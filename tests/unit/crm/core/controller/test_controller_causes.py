@@ -1,7 +1,5 @@
 """Causal ids in the controllers: every consequence of an event carries its id, on every node."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Controllers on a perfect network: joining, deciding, acting, failing, leaving."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fencing by controllers on a perfect network: its targets, the scope of a confirmation, and the actions that wait."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

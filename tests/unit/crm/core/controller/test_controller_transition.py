@@ -1,7 +1,5 @@
 """The transition engine walks graphs: order, limits, failures, aborts."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Without fencing, a lost node gets time to notice that it is cut off and to stop its resources."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import NOTHING, World
 from lxml import etree

@@ -1,7 +1,5 @@
 """The DC decides again after each transition with real actions. One limit ends plans that never come to rest."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain, count, cycle, repeat
 

@@ -1,7 +1,5 @@
 """`crm resource fail`: a declared failure survives restarts of the node's crm, until a later operation has run."""
 
-from __future__ import annotations
-
 from controller_world import operation_entry
 from lxml import etree
 

@@ -1,7 +1,5 @@
 """Nodes of different versions work together during an upgrade. After the upgrade, older nodes are refused."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from typing import Any

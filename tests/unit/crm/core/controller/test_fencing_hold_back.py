@@ -1,7 +1,5 @@
 """Two halves of an even split must not fence each other at the same moment: one of them has a head start."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import NOTHING, World, crm_event, graph
 from lxml import etree

@@ -1,7 +1,5 @@
 """Faults found by seeds of the cluster simulator, each reduced to its shortest scenario."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import NOTHING, World, graph, rsc_op, two
 from lxml import etree

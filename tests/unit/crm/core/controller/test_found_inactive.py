@@ -1,7 +1,5 @@
 """Which histories show that a resource does not run on their node."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

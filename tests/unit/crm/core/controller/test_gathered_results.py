@@ -1,7 +1,5 @@
 """In a large transition, expected results travel together. Nothing else waits."""
 
-from __future__ import annotations
-
 from controller_world import NOTHING, Node, World, graph, operation_entry, rsc_op
 
 from crm.core.controller.orders import GATHER_MS, LARGE

@@ -1,7 +1,5 @@
 """A member that takes over another CIB keeps what it has started on its remote nodes during a split."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import World, on_remote, rsc_op, two
 from test_interlock_in_the_controller import Whims, order

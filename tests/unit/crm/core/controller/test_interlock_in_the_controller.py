@@ -1,7 +1,5 @@
 """The interlock among controllers: refused orders, the DC's reaction, and orders that must never be refused."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import NOTHING, Node, World, crm_event, graph, on_remote, operation_entry, rsc_op, two
 from lxml import etree

@@ -3,8 +3,6 @@
 The survivors join again, agree, and repeat no action.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

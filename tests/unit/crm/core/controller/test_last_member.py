@@ -1,7 +1,5 @@
 """The only member of a cluster knows after a restart of its crm which nodes are off, unless they may have been back."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

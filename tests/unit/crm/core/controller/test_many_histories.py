@@ -3,8 +3,6 @@
 The result is the same as applying the updates one by one.
 """
 
-from __future__ import annotations
-
 import cProfile
 import random
 import statistics

@@ -1,7 +1,5 @@
 """What a view means for the nodes that are not in it."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

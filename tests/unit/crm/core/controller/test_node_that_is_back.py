@@ -1,7 +1,5 @@
 """The state of a node that returns: fencing results, shutdown requests, cleared failures, and migrations in flight."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import (
     NOTHING,

@@ -1,7 +1,5 @@
 """Texts that look like numbers but are invalid. An exception in the controller would end the crm of every node."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

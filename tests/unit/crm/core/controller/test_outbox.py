@@ -1,7 +1,5 @@
 """The outbox batches changes, and sends some of them again after their view has ended."""
 
-from __future__ import annotations
-
 from dataclasses import fields, replace
 
 import pytest

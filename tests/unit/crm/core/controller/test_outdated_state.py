@@ -1,7 +1,5 @@
 """The DC does not act on a membership, a history or a decision that later events have overtaken."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import NOTHING, crm_event, graph, status_of, two
 from lxml import etree

@@ -3,8 +3,6 @@
 The next DC recognizes them and does not treat them as changed.
 """
 
-from __future__ import annotations
-
 from controller_world import NOTHING, graph, rsc_op, two
 from lxml import etree
 

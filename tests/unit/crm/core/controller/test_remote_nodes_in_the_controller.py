@@ -1,7 +1,5 @@
 """Remote nodes among controllers: their places in the interlock, and their state when the connection changes hands."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

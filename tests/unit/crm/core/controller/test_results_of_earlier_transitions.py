@@ -1,7 +1,5 @@
 """An action that waits for the order of an earlier transition judges the result by its own expectation."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import NOTHING, graph, rsc_op, two
 

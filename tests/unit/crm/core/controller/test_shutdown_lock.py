@@ -1,7 +1,5 @@
 """A resource that was stopped for its node's shutdown waits for that node. The status section holds the lock."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The conditions under which a change accepted by a group of crms counts as accepted with quorum."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.core.controller.membership import speaks_for_all

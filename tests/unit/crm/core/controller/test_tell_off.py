@@ -1,7 +1,5 @@
 """The controller tells messaging that the other of two nodes is off, unless that node may be running."""
 
-from __future__ import annotations
-
 import pytest
 from controller_world import fence_then_start, two
 

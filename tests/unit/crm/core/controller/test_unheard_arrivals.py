@@ -3,8 +3,6 @@
 The node does not know of the arrival, and the other members cannot see it.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

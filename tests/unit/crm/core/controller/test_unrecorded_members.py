@@ -1,7 +1,5 @@
 """A node that is lost while it joins is fenced, because it may have joined on the other side of a split."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

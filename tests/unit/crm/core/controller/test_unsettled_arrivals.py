@@ -3,8 +3,6 @@
 The code is in `crm.cib.records.live_migrations`.
 """
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 

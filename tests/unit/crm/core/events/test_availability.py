@@ -1,7 +1,5 @@
 """Availability computed from event records: when a service is up, down, or in an unknown state."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Following a causal id finds its causes and consequences on all nodes. Clock skew does not change their order."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from crm.core.events import follow, words

@@ -1,7 +1,5 @@
 """Queries on copied event logs give the same answers as the nodes. Only the records to be shown stay in memory."""
 
-from __future__ import annotations
-
 import json
 import tracemalloc
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The event log has whole lines in order, is bounded, and never blocks its writer. Records can be found by cause."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The documentation lists exactly the records and metrics that the code has."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Records are selected by time, by kind, and by resource or node."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

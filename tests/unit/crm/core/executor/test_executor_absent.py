@@ -3,8 +3,6 @@
 No node may be fenced for a resource that never ran on it. No resource may be forgotten while it may still run.
 """
 
-from __future__ import annotations
-
 import pytest
 from test_executor_core import OK, STOPPED, World
 

@@ -1,7 +1,5 @@
 """The executor with real agents and real files, killed and continued."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

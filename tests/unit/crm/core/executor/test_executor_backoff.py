@@ -1,7 +1,5 @@
 """A service that keeps failing soon after its start is monitored later each time."""
 
-from __future__ import annotations
-
 from test_executor_core import OK, World
 
 from agents.types import OcfCode, OperationResult

@@ -1,7 +1,5 @@
 """The executor without agents: the operations that it runs, their order, and its reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """A resource whose agent or parameters change while it runs stays under the control of its former definition."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

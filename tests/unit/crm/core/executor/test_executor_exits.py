@@ -1,7 +1,5 @@
 """The end of a unit or process has the monitor run at once."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from pathlib import Path

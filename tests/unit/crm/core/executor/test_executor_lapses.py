@@ -1,7 +1,5 @@
 """The entry of a failed monitor says when its service was last known to work."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Looks, which enter the history only with news, and agents that cannot see their service."""
 
-from __future__ import annotations
-
 import pytest
 from test_executor_absent import NO_BINARY, last
 from test_executor_core import DUMMY, OK, STOPPED, TIMED_OUT, World

@@ -1,7 +1,5 @@
 """Recurring operations that begin later (`start-delay`, `interval-origin`). No transition waits for their first run."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_executor_core import World

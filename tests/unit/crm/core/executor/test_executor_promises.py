@@ -1,7 +1,5 @@
 """The invariants of the executor, checked over random sequences of orders, results, timers and restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from hypothesis import HealthCheck, settings

@@ -1,7 +1,5 @@
 """Reloads: the action that the agent gets, and the resulting history."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.types import AgentId, ExecStatus, OcfCode, OperationResult

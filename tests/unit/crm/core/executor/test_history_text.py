@@ -1,7 +1,5 @@
 """The text of a node's history is the one that lxml would write."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 from lxml import etree

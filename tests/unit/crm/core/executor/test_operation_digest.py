@@ -1,7 +1,5 @@
 """Operation digests agree with those that Pacemaker records."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm.cib.digest import TIMEOUT, digested_parameters, only, operation_digest, without

@@ -4,8 +4,6 @@ The situations and Pacemaker's transition graphs are beside the checkout (../sha
 This test reports if they are missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

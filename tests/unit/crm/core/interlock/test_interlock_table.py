@@ -1,7 +1,5 @@
 """The interlock's table: the events that take or free a place, and the reports that it trusts."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A node with a real gateway, and a user's certificate, for all tests of a file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The API server and its access control are real. A document stands in for the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import subprocess

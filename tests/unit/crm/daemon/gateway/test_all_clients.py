@@ -3,8 +3,6 @@
 All clients talk to one real API server, the network API through a real gateway. The test compares what arrives there.
 """
 
-from __future__ import annotations
-
 import contextlib
 import html
 import io

@@ -7,8 +7,6 @@ that this client relies on when it reads them with its own proto. Texts for peop
 For a new release:  python tests/unit/crm/daemon/gateway/test_api_compatibility.py VERSION
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

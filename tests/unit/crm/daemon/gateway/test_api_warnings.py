@@ -1,7 +1,5 @@
 """Answers of the network API warn of the risks of a change. Careful clients learn of them in advance."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each command prints a line from which the real shell, and the console, make the same value."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import shlex

@@ -1,7 +1,5 @@
 """`crm --host` has the same output and effect as `crm` on the node."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

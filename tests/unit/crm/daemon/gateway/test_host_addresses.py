@@ -1,7 +1,5 @@
 """Addresses of hosts as users type them, and the texts for hosts that cannot be reached."""
 
-from __future__ import annotations
-
 import pytest
 
 from agents.common.ipc import errors

@@ -1,7 +1,5 @@
 """Hostile clients on the gateway's port cannot harm its users."""
 
-from __future__ import annotations
-
 import random
 import socket
 import ssl
@@ -70,7 +68,7 @@ def test_garbage_inside_tls_ends_only_its_own_connection(node: Node, alice: Path
             try:
                 while connection.recv(65536):
                     pass
-            except (ConnectionResetError, ssl.SSLError):
+            except ConnectionResetError, ssl.SSLError:
                 pass
     well(node, alice)
 

@@ -1,7 +1,5 @@
 """The network API by its Python client: a real gateway, real TLS, the access control of the local API."""
 
-from __future__ import annotations
-
 import datetime
 import re
 import threading

@@ -1,7 +1,5 @@
 """Every event in every state of a connection to a remote machine."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 from typing import get_args

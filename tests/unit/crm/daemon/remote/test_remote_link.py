@@ -1,7 +1,5 @@
 """Connections between members and remote machines, also if one end has a version before 0.2."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A remote machine on loopback with real agents. Members, other clients and noise connect to it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

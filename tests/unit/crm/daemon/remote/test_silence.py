@@ -1,7 +1,5 @@
 """A machine is silent only if this process has listened all the time."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, cast
 

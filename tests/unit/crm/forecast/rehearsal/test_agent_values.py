@@ -1,7 +1,5 @@
 """Plans, previews and `crm why` follow the attributes and promotion scores that agents set."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Extra help in `crm why` for an urgent repair: the author of a change, leftover bans, and the meaning of a ticket."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

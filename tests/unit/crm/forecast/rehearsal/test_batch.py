@@ -1,7 +1,5 @@
 """Faults that share a forecast have the results that they have alone, and their number of decisions does not grow."""
 
-from __future__ import annotations
-
 import os
 import random
 

@@ -1,7 +1,5 @@
 """Status, console and `crm why` name a node or another service as a cause only if a forecast shows that it is one."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """A rehearsal starts from the cluster as it is now. Shell and console give an all-clear only if it is true."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A rehearsed failure takes the place of an earlier one, and must not look like that of another definition."""
 
-from __future__ import annotations
-
 from crm.cib import xml
 from crm.forecast.rehearsal.fault_simulation import keep_digest
 from crm.policy import inject

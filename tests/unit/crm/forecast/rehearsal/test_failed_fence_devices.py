@@ -1,7 +1,5 @@
 """Recorded failures of fence devices and fresh tests, in the status and in the rehearsal."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lxml import etree

@@ -1,7 +1,5 @@
 """The status, the forecasts and the questions before a command agree about the nodes that nothing can fence."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

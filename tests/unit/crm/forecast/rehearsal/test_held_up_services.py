@@ -1,7 +1,5 @@
 """An unmanaged member of a group delays the stops before it. Forecasts, the status and `crm why` say so."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

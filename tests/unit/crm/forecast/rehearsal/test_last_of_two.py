@@ -1,7 +1,5 @@
 """The rehearsal knows that the last of two nodes needs no tie-breaker."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands name costs that come later: with the next connection, at the other site, or after another node's stop."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_fence_reach import EACH_ITS_OWN, REMOTE, WEB, edited, notices, site

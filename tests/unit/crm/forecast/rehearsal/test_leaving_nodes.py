@@ -1,7 +1,5 @@
 """A command that takes nodes away first names the services that no other node can run."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from test_fence_reach import EACH_ITS_OWN, WEB, edited, site

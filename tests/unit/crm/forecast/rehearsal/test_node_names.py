@@ -1,7 +1,5 @@
 """The id and the name of a member come from vigil.toml. No edit of the configuration changes them unnoticed."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """The proposals of `crm why` in typical situations: each achieves the goal, and no smaller change does."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Rehearsed faults: the fate of the services, the nodes that continue, and the report."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

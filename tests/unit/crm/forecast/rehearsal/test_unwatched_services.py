@@ -1,7 +1,5 @@
 """An edit that ends a remote node names the services there that the cluster leaves alone."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """A wait that only an operator can end is reported with its reason, its start, and the command with its condition."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

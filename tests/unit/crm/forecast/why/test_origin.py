@@ -1,7 +1,5 @@
 """The origin of a setting that a proposal reverts: its author and its time."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finding the program that uses the port of a service."""
 
-from __future__ import annotations
-
 import os
 import socket
 

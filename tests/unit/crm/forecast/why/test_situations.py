@@ -1,7 +1,5 @@
 """The answers of `crm why` in situations that administrators meet within a year: the cause, and the fix."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 

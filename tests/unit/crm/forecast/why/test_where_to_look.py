@@ -1,7 +1,5 @@
 """If the cause of a failure is unknown, the answer names the files and addresses that may show it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from test_situations import cluster, commands, dies, settle, text_of, why

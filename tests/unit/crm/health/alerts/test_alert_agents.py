@@ -2,8 +2,6 @@
 HTTP server.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import socketserver

@@ -1,7 +1,5 @@
 """Alerts with real programs that run, are killed, fail or are missing. The daemon's loop goes on meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Alerts: their recipients, their texts, their order, and the effect of a slow agent."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`crm alert add`, and what the agent then sends to a server on the loopback."""
 
-from __future__ import annotations
-
 import json
 import threading
 from contextlib import contextmanager

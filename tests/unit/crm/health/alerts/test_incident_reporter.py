@@ -1,7 +1,5 @@
 """Which messages about the health a person gets, with a clock that the test moves."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

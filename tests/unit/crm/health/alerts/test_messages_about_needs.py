@@ -1,7 +1,5 @@
 """The outage of a database has one message, however the applications take it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from test_incident_reporter import CRASHED, SHOP, UP, Member

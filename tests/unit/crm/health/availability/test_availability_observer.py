@@ -1,7 +1,5 @@
 """What one member records of a service, story by story. Each step takes a second."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

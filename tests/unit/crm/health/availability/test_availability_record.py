@@ -1,7 +1,5 @@
 """The pieces of the availability record: merging, storing, and what older event logs add."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The record and the alerts count an outage from the last moment at which its service was known to work."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A service that waits for its package or for DRBD is down in the status, in the alerts and in the record."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

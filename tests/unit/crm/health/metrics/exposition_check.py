@@ -1,7 +1,5 @@
 """A strict reader of the Prometheus text format, written from its description. Any scraper accepts what it accepts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """When the policy worker is asked to describe the cluster, and which description is served meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import cast

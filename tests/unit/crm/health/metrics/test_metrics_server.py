@@ -1,7 +1,5 @@
 """The HTTP server for metrics, over real sockets, with ordinary and misbehaving clients."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import urllib.request

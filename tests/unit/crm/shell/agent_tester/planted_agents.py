@@ -1,7 +1,5 @@
 """A right agent whose parts can be replaced by mistakes, and a machine on which such an agent can do no harm."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

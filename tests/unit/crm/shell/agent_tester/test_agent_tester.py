@@ -1,7 +1,5 @@
 """The workbench for authors of agents: generated agents work, and mistakes are found and reported."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

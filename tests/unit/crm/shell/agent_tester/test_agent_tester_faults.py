@@ -1,7 +1,5 @@
 """`crm ra test` finds the mistakes that only show when a service hangs, has crashed, or lacks a file."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`crm ra test` finds mistakes that published agents have had, and says what each would do in a cluster."""
 
-from __future__ import annotations
-
 import pytest
 from planted_agents import ROLES, faults
 

@@ -1,7 +1,5 @@
 """`crm ra test` touches nothing that it has not started, and passes nothing that it has not tried."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

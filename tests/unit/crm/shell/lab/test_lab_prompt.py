@@ -1,7 +1,5 @@
 """`crm lab shell`: the prompt of the user's own shell names the node."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

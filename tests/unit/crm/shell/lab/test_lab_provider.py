@@ -1,7 +1,5 @@
 """The mock provider by itself: its actions, its rate limit, and requests that no library would send."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The way back to Pacemaker, as far as it needs no machine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """The plan of a takeover: the state that it carries over, its conversions, and its obstacles."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What the takeover makes of the answers of the other nodes' ports."""
 
-from __future__ import annotations
-
 import socket
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Remote nodes: the cluster connects to them before it may start anything."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from pathlib import Path
 

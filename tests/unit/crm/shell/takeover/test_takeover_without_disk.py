@@ -1,7 +1,5 @@
 """SBD without a disk: its detection, its replacement, and the order in which nodes may leave."""
 
-from __future__ import annotations
-
 import pytest
 
 from crm import config as configuration

@@ -2,8 +2,6 @@
 CIB.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 

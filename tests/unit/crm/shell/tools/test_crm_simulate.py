@@ -1,7 +1,5 @@
 """`crm_simulate` on a small cluster: its text, its events, its files, its refusals."""
 
-from __future__ import annotations
-
 import bz2
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`stonith_admin` against a daemon with scripted answers. Its XML fits the schema of Pacemaker's commands."""
 
-from __future__ import annotations
-
 import io
 import sys
 from pathlib import Path

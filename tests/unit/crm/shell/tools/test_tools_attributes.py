@@ -1,7 +1,5 @@
 """crm_attribute and its relatives on a CIB file: the place of a value, the output, and the exit code."""
 
-from __future__ import annotations
-
 import pytest
 from tools_cib import Bench, on_a_file
 

@@ -2,8 +2,6 @@
 of a resource's element.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """cibadmin and crm_verify on files."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What agents and clients rely on, and a comparison with Pacemaker 2.1 on a file cannot show."""
 
-from __future__ import annotations
-
 import pytest
 from lxml import etree
 from tools_cib import CIB, Bench, on_a_file

@@ -5,8 +5,6 @@ Commands that differ on purpose are not listed. They have other messages for peo
 instead of a new one.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -2,8 +2,6 @@
 Pacemaker's commands where possible.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

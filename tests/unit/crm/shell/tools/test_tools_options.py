@@ -1,7 +1,5 @@
 """Options are parsed as in Pacemaker's commands."""
 
-from __future__ import annotations
-
 import pytest
 from tools_cib import Bench, on_a_file
 

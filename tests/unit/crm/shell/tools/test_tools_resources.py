@@ -1,7 +1,5 @@
 """crm_resource on a CIB file: locations, values, moves and bans."""
 
-from __future__ import annotations
-
 import calendar
 import re
 import time

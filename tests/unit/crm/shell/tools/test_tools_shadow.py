@@ -1,7 +1,5 @@
 """`crm_shadow`, and commands on a shadow."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A CIB of two nodes that Pacemaker's own commands accept too, and a way to run ours on it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from importlib import import_module

@@ -1,7 +1,5 @@
 """What `crm protect` writes for a probe port and a DNS name, and what it refuses."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """What `crm protect --folder` decides."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from types import SimpleNamespace
 from typing import Any

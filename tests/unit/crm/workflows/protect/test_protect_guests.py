@@ -1,7 +1,5 @@
 """What `crm protect` decides about guests, without hosts."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree
 
 import pytest

@@ -1,7 +1,5 @@
 """Checks, and the facts that a machine reads from its units and files."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from pathlib import Path

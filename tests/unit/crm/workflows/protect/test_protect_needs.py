@@ -1,7 +1,5 @@
 """What `crm protect --needs` writes, and what the policy engine makes of it."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What `crm protect` decides from the configuration and the answers of the nodes."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import asdict, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The proof of `crm protect` tries each port, or names it."""
 
-from __future__ import annotations
-
 import random
 import socket
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Settings from a seed. They come from Vigil's own tables, so that a new option is exported in the tests, too."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import random

@@ -1,7 +1,5 @@
 """corosync and Pacemaker accept an export, and importing the export gives the same cluster."""
 
-from __future__ import annotations
-
 import re
 import socket
 import subprocess

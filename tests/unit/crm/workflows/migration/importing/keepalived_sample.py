@@ -1,7 +1,5 @@
 """A keepalived.conf with one of each block, for tests that change a line of it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from crm.workflows.migration.importing import detect, write

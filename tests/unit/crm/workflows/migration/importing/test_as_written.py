@@ -3,8 +3,6 @@
 The tests check the result and the notes.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What an import of keepalived prepares for the change-over, and when it ends with an error."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Defaults and links of corosync.conf that depend on corosync's version."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Lines of Heartbeat's files with small mistakes: the rest is imported, and a note has the line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from crm.workflows.migration.importing import detect, write

@@ -1,7 +1,5 @@
 """Importing configurations of other cluster managers. Untidy files are read like clean ones."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

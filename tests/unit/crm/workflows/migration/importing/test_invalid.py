@@ -1,7 +1,5 @@
 """Values that keepalived ignores: the import uses keepalived's default, and its note has the line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The settings and forms that keepalived.conf(5) of version 2.4 has added."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

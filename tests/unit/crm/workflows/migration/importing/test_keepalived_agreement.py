@@ -1,7 +1,5 @@
 """The change-over compares the import and the cluster's verdict with what a real keepalived has said about itself."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -1,7 +1,5 @@
 """Commands in keepalived.conf: escapes, shells and time limits; the ports of SMTP_CHECK."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

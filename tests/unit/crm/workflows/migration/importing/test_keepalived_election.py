@@ -1,7 +1,5 @@
 """The policy engine gives imported addresses to the node that VRRP elects."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

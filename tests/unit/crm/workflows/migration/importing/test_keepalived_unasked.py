@@ -1,7 +1,5 @@
 """The import keeps what keepalived does unasked. The expected values come from black-box runs of keepalived 2.2.7."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -3,8 +3,6 @@
 No setting is lost: it changes the result, or a note names it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

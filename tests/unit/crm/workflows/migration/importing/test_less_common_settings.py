@@ -1,7 +1,5 @@
 """Settings that the old systems' manuals describe and few files have."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

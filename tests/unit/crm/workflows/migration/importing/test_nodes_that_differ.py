@@ -1,7 +1,5 @@
 """Files of two nodes that track, group or place resources differently, and lines that the old system ignores."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Services of rgmanager: references, Oracle and SAP, and attributes of an element that refers to another."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from crm.workflows.migration.importing import detect, write

@@ -1,7 +1,5 @@
 """What the old systems do without a keyword is kept by the import, or named."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
