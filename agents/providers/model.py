@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import wraps
-from typing import Final, ParamSpec, Protocol, TypeVar
+from typing import Final, Protocol
 
 REQUEST_S: Final = 10.0
 """Time for the answer to one request."""
@@ -18,8 +18,6 @@ LEAST_PAUSE_S: Final = 0.25
 MOST_PAUSE_S: Final = 4.0
 PAUSE_SHARE: Final = 0.1
 """A pause is this share of the time waited so far. A quick change is seen soon, and a slow one costs few requests."""
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
 
 class Trouble(StrEnum):
@@ -61,7 +59,7 @@ class ProviderError(Exception):
         return self.trouble in _PASSING
 
 
-def checking_answers(request: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+def checking_answers[**Arguments, Result](request: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
     """Turn an answer that lacks a part, as one from a proxy does, into a ProviderError."""
 
     @wraps(request)
@@ -149,7 +147,7 @@ class Patience:
             raise reason
         self._sleep(min(max(LEAST_PAUSE_S, (now - self._begin) * PAUSE_SHARE), MOST_PAUSE_S, self._end - now))
 
-    def repeat(self, attempt: Callable[[], Result]) -> Result:
+    def repeat[Result](self, attempt: Callable[[], Result]) -> Result:
         """Return the result of the first attempt that succeeds. Raise the last ProviderError."""
         while True:
             try:

@@ -9,7 +9,7 @@ import asyncio
 import socket
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 AT_ONCE: Final = 8
 """Number of look-ups of one kind that run at the same time. Further ones wait."""
@@ -18,12 +18,11 @@ PATIENCE_S: Final = 0.5
 
 Addresses = Sequence[tuple[Any, ...]]
 _known: Final[dict[tuple[str, int], Addresses]] = {}
-_Result = TypeVar("_Result")
 _USERS: Final = ThreadPoolExecutor(AT_ONCE, "users")
 _HOSTS: Final = ThreadPoolExecutor(AT_ONCE, "hosts")
 
 
-async def look_up_users(work: Callable[..., _Result], *arguments: object) -> _Result:
+async def look_up_users[Result, T](work: Callable[..., T], *arguments: object) -> T:
     """Call a function that reads users or groups, and return its result."""
     return await asyncio.get_running_loop().run_in_executor(_USERS, work, *arguments)
 

@@ -14,7 +14,7 @@ Spec: References by id-ref; Sets of name-value pairs.
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from crm.cib.lenient import parse_score
 from crm.cib.rules import Context, passes
@@ -22,7 +22,7 @@ from crm.cib.rules import Context, passes
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-Resolver: TypeAlias = "Callable[[str, str], _Element | None]"
+type Resolver = Callable[[str, str], _Element | None]
 """Function that returns the element with a tag and an id, or None unless there is exactly one."""
 
 

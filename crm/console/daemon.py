@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -17,7 +17,6 @@ from crm.api.server import CONSOLE_CHALLENGE, CONSOLE_CLOSE, CONSOLE_OPEN, CONSO
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
 
-T = TypeVar("T")
 MAX_VERBS: Final = 4
 """Maximum number of verbs and policy engine decisions that run at a time. Others wait."""
 MAX_JOBS: Final = 32
@@ -92,16 +91,16 @@ class Daemon:
         async with self.user(session):
             pass
 
-    async def verb(self, session: str, verb: Callable[[Target], T]) -> T:
+    async def verb[T](self, session: str, verb: Callable[[Target], T]) -> T:
         """Run a function of `crm.admin.verbs` in the name of the user, in a thread."""
         self._heap.worked()
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._ask, session, verb, ANSWER_LIMIT_S)
 
-    async def think(self, work: Callable[[], T]) -> T:
+    async def think[T](self, work: Callable[[], T]) -> T:
         """Run a long computation in a thread. It must not send requests to the daemon."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, work)
 
-    async def job(
+    async def job[T](
         self, session: str, verb: Callable[[Target], T], warn: Callable[[str], object], reason: str = ""
     ) -> T:
         """Run an action that waits for the cluster, such as a restart. It has no time limit.
@@ -112,7 +111,7 @@ class Daemon:
             self._jobs, self._ask, session, verb, None, warn, reason
         )
 
-    def _ask(
+    def _ask[T](
         self,
         session: str,
         verb: Callable[[Target], T],

@@ -379,9 +379,7 @@ class Watches:
         if user in self._of:
             self._of[user].heard.set()
 
-    async def stream(
-        self, user: str, viewer: Viewer, state: str = "", linger_s: float = 0
-    ) -> AsyncGenerator[bytes]:
+    async def stream(self, user: str, viewer: Viewer, state: str = "", linger_s: float = 0) -> AsyncGenerator[bytes]:
         """Yield server-sent events until the browser disconnects or the session ends.
 
         `state`: the digest of the parts with which the page was loaded. `linger_s`: how long the status stays current

@@ -19,7 +19,7 @@ INFINITY] (`crm.policy.values`). A table maps nodes to scores. A node without an
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from crm.cib.history import HistoryEntry as HistoryEntry
 from crm.cib.lenient import INFINITY as INFINITY
@@ -154,7 +154,7 @@ class Node:
         return f"<Node {self.name}>"
 
 
-Scores: TypeAlias = dict[Node, int]
+type Scores = dict[Node, int]
 
 
 # --- configuration of operations and history --------------------------------------------------------------------------
@@ -492,9 +492,7 @@ class CheckDefinition:
     entry: HistoryEntry
 
 
-Request: TypeAlias = (
-    FenceNode | ClearFailCount | KnownRecurring | ForceStop | ForceDemote | DeleteHistory | CheckDefinition
-)
+type Request = FenceNode | ClearFailCount | KnownRecurring | ForceStop | ForceDemote | DeleteHistory | CheckDefinition
 
 
 # --- cluster ----------------------------------------------------------------------------------------------------------

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
@@ -32,14 +32,13 @@ if TYPE_CHECKING:
     from crm.admin.editing.catalogue import Catalogue
     from crm.forecast.review.command import Review
 
-T = TypeVar("T")
 MAX_SHOWN: Final = 50
 """Maximum number of problems that are printed for one edit."""
 _TOLD: Final = Client.SHELL_IN_SCRIPT.kinds(Stance.WARNS, Stance.REFUSES)
 """The shell asks about no problem, so a terminal and a script treat them alike."""
 
 
-def change(
+def change[T](
     shell: Shell,
     action: Callable[[Configuration], T],
     *,
@@ -73,7 +72,7 @@ def change(
     return result
 
 
-def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
+def carry_out[T](shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
     """Review a command, get the user's consent, and apply it. `change` explains the options."""
     from crm.admin.commands.nodes import Standby
     from crm.admin.commands.resources import Placement

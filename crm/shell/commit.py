@@ -8,7 +8,6 @@ the commit fails with ConflictError.
 
 import sys
 from collections.abc import Callable
-from typing import TypeVar
 
 from lxml import etree
 
@@ -23,14 +22,12 @@ from crm.cib import xml
 from crm.cib.ownership import Kind
 from crm.shell.session import Session, ShellError
 
-T = TypeVar("T")
-
 
 class ConflictError(ShellError):
     """Raised when the same objects were changed here and in the cluster."""
 
 
-def transact(session: Session, change: Callable[[Configuration], T]) -> T:
+def transact[T](session: Session, change: Callable[[Configuration], T]) -> T:
     """Apply `change` to a fresh configuration, and commit it. Start again if somebody else committed first."""
     for _ in range(ATTEMPTS):
         configuration = Configuration(session.query_cib())

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from agents.common.secrecy import shown
 from crm.admin.commands.command import ANYBODY, Command
@@ -14,8 +14,6 @@ from crm.shell.shell import Shell
 
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)

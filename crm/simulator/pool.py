@@ -5,12 +5,10 @@ import multiprocessing
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor
-from typing import TypeVar
 
 from crm.simulator import mutants
 from crm.simulator.course import Outcome, run
 
-Made = TypeVar("Made")
 AHEAD = 4
 """Number of runs that wait for each process, in addition to the current one."""
 GC_THRESHOLD = 50_000
@@ -27,7 +25,7 @@ def run_one(seed: int, mutant: str | None, trace: bool, ticks: bool = True) -> O
         return run(seed, trace, ticks=ticks)
 
 
-def in_processes(
+def in_processes[Made](
     chosen: Iterable[int], one: Callable[[int, str | None, bool], Made], mutant: str | None, trace: bool, jobs: int
 ) -> Iterator[Made]:
     """Yield the results of `one` for these seeds. `chosen` is read as processes become free."""

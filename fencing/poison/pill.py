@@ -17,14 +17,12 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from fencing.poison.disk import Disk, DiskError
 from fencing.poison.layout import Mail, Message, Sign, State, clean_name
 from fencing.poison.times import Times
 from fencing.poison.watcher_core import MAX_DISKS, TO_WRITE
 
-T = TypeVar("T")
 LOOKS_APART_LOOPS = 3
 """Number of loops within which a running watcher writes its sign of life at least once."""
 
@@ -162,7 +160,7 @@ def _verify(sent: Sequence[Sent], node: str) -> None:
             )
 
 
-def _from_most(disks: Sequence[str], work: Callable[[str], T], within_s: float) -> list[T]:
+def _from_most[T](disks: Sequence[str], work: Callable[[str], T], within_s: float) -> list[T]:
     """Run a function for all disks at once. Return the results as soon as enough disks for a pill have succeeded.
 
     Raise PillError if too few succeed in time.

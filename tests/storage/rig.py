@@ -26,13 +26,10 @@ import zlib
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
 
 from rig_image import call, pack_changes
 
 from agents.common.linux.syscalls import pidfd_open, pidfd_send_signal
-
-T = TypeVar("T")
 
 MACHINES = ("n1", "n2", "n3")
 NODES = ("n1", "n2")
@@ -56,7 +53,7 @@ SSH_OPTIONS = (
 )
 
 
-def until(condition: Callable[[], T], what: str, limit_s: float = LIMIT_S, every_s: float = 2) -> T:
+def until[T](condition: Callable[[], T], what: str, limit_s: float = LIMIT_S, every_s: float = 2) -> T:
     """Return the first result of the condition that is true."""
     end = time.monotonic() + limit_s
     while not (result := condition()):

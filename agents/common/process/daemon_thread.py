@@ -4,22 +4,19 @@ import asyncio
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
-
-_Result = TypeVar("_Result")
 
 
-async def in_loose_thread(work: Callable[[], _Result]) -> _Result:
+async def in_loose_thread[Result, T](work: Callable[[], T]) -> T:
     """Call a function that may never return. Unlike a thread of a pool, it does not hold up the end of the process."""
     run, result = errand(work)
     threading.Thread(target=run, daemon=True).start()
     return await result
 
 
-def errand(work: Callable[[], _Result]) -> tuple[Callable[[], None], asyncio.Future[_Result]]:
+def errand[Result, T](work: Callable[[], T]) -> tuple[Callable[[], None], asyncio.Future[T]]:
     """Return a function with which another thread does some work, and the future of its result."""
     loop = asyncio.get_running_loop()
-    future: asyncio.Future[_Result] = loop.create_future()
+    future: asyncio.Future[T] = loop.create_future()
 
     def settle(setter: Callable[..., None], value: object) -> None:
         if not future.cancelled():

@@ -11,12 +11,10 @@ import queue
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from agents.common.process.clock import now_ms
 from agents.common.process.realtime import raise_priority
-
-T = TypeVar("T")
 
 
 class DiskThread:
@@ -49,7 +47,7 @@ class DiskThread:
         """True from the moment when a call took too long for `wait` until all calls have ended."""
         return self._overdue and self._newest is not None and not self._newest.done()
 
-    def call(self, job: Callable[[], T]) -> Future[T]:
+    def call[T](self, job: Callable[[], T]) -> Future[T]:
         """Execute a call after all earlier ones."""
         self._overdue = self._hangs
         future: Future[T] = Future()
@@ -83,7 +81,7 @@ class DiskThread:
             self._began_ms = None
 
 
-def when_done(future: Future[T], callback: Callable[[Future[T]], object]) -> None:
+def when_done[T](future: Future[T], callback: Callable[[Future[T]], object]) -> None:
     """Call a function in the running event loop when a call of a `DiskThread` has ended."""
     loop = asyncio.get_running_loop()
 
@@ -94,7 +92,7 @@ def when_done(future: Future[T], callback: Callable[[Future[T]], object]) -> Non
     future.add_done_callback(tell)
 
 
-async def result_of(future: Future[T]) -> T:
+async def result_of[T](future: Future[T]) -> T:
     """Wait for a call of a `DiskThread`, and return its result."""
     ended = asyncio.Event()
     when_done(future, lambda _: ended.set())

@@ -11,9 +11,8 @@ import sys
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Final, TypeVar
+    from typing import Final
 
-    T = TypeVar("T")
 
 _LOST: Final = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO))
 """Errors of output: the disk is full, or the terminal is gone."""
@@ -40,7 +39,7 @@ def open_missing() -> None:
             setattr(sys, name, open(os.devnull, mode, encoding="utf-8"))  # noqa: PTH123, SIM115 (pathlib costs 10 ms)
 
 
-def written(name: str, command: Callable[[], T], code: int) -> T | int:
+def written[T](name: str, command: Callable[[], T], code: int) -> T | int:
     """Run a command and write its output. If the output cannot be written, print why, and return `code`.
 
     A reader that ends early, as `head` does, is no error.

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import groupby
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from agents.common.formats.replication_record import Condition, ReplicationRecord
 from agents.common.process.tool_errors import first_error_in
@@ -37,7 +37,6 @@ SILENCE_S: Final = 20
 STOP_S: Final = 60.0
 MANY_KEPT: Final = 3
 """After so many kept copies, a new one needs twice its room. A job that writes on a standby would fill the disk."""
-_Result = TypeVar("_Result")
 
 
 class Copying(BackgroundRepair):
@@ -249,7 +248,7 @@ class Donor:
         channel.send(server.position_of_backup(read(self._output)).encode())
 
 
-def _beside(work: Callable[[], _Result]) -> Generator[None, None, _Result]:
+def _beside[Result, T](work: Callable[[], T]) -> Generator[None, None, T]:
     """Yield while a thread does the work."""
     threads = ThreadPoolExecutor(1)
     result = threads.submit(work)

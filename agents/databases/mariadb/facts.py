@@ -1,7 +1,7 @@
 """Defines what a node notes and tells about its MariaDB, besides `agents.keeper.facts`."""
 
 import json
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from agents.keeper.facts import Position
 
@@ -103,9 +103,6 @@ class Pulse(NamedTuple):
         return self.starving or node in self.invited
 
 
-_Value = TypeVar("_Value", Life, Pulse)
-
-
 def position(count: int) -> Position:
     return Position(TIMELINE, count)
 
@@ -115,7 +112,7 @@ def text_of(value: Life | Pulse) -> str:
     return json.dumps(given, separators=(",", ":"))
 
 
-def parse(kind: type[_Value], text: str) -> _Value:
+def parse[Value: (Life, Pulse), T: (Life, Pulse)](kind: type[T], text: str) -> T:
     """Return the value in a text. Another text gives the defaults, which promise nothing."""
     try:
         fields = json.loads(text)

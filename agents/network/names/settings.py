@@ -142,7 +142,7 @@ def read_key(text: str) -> Key:
     keys = [Key(*short.groups())] if short else []
     for form in _KEY_FORMS:
         names, algorithms, secrets = (re.findall(_KEY_FIELD.format(each), plain) for each in form)
-        keys += map(Key, algorithms, names, secrets)
+        keys += map(Key, algorithms, names, secrets, strict=False)
     if len(keys) != 1:
         found = f"{len(keys)} keys" if keys else "no key"
         raise ValueError(f"the DNS key file has {found}; expected the output of `tsig-keygen NAME` or `keymgr -t NAME`")

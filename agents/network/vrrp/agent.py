@@ -44,7 +44,7 @@ class VRRP(Agent):
             passwords = shlex.split(self.password) or [""] * len(texts)
             if len(passwords) != len(texts):
                 raise ValueError(f"password: expected {len(texts)} words, one for each instance")
-            instances = tuple(dict.fromkeys(map(settings.read_instance, texts, passwords)))
+            instances = tuple(dict.fromkeys(map(settings.read_instance, texts, passwords, strict=False)))
             addresses = frozenset(settings.read_addresses(self.excluded)).union(*(each.addresses for each in instances))
             tracks = tuple(map(settings.read_track, self.tracks.split()))
         except ValueError as error:

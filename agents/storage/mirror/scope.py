@@ -91,6 +91,6 @@ class Scope:
         parts = name.split("/")
         for pattern in self.excluded:
             wanted = pattern.rstrip("/").split("/")
-            if len(wanted) <= len(parts) and all(map(fnmatchcase, parts[-len(wanted) :], wanted)):
+            if len(wanted) <= len(parts) and all(map(fnmatchcase, parts[-len(wanted) :], wanted, strict=False)):
                 return True
         return parts[-1] in NEVER_COPIED

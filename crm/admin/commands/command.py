@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields
 from enum import StrEnum
-from typing import TYPE_CHECKING, ClassVar, Final, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final, Self
 
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.commands.forms import Form
@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from crm.admin.verbs.documents import DocumentTarget
     from crm.admin.verbs.target import Target
 
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
 Stage = Callable[["DocumentTarget"], object]
 
 
@@ -41,7 +39,7 @@ class Departure(StrEnum):
     POWER = "power"
 
 
-class Command(ABC, Generic[T_co]):
+class Command[T](ABC):
     """Something that an operator asks of a cluster. Subclasses are frozen dataclasses."""
 
     data_loss: ClassVar[Kind | None] = Kind.DATA
@@ -80,7 +78,7 @@ class Command(ABC, Generic[T_co]):
         return None
 
     @abstractmethod
-    def run(self, target: Target, author: Author) -> T_co:
+    def run(self, target: Target, author: Author) -> T:
         """Make the change, whatever it costs. Raise ApiError if it is impossible. Clients call `apply` instead."""
 
     def assume(self, copy: DocumentTarget) -> None:
@@ -109,7 +107,7 @@ class Command(ABC, Generic[T_co]):
 
 
 @dataclass(frozen=True)
-class Edit(Command[T]):
+class Edit[T](Command[T]):
     """Any other change. `verb` must work on a document, too."""
 
     verb: Callable[[Target], T]
@@ -123,7 +121,7 @@ class Edit(Command[T]):
         return self.verb(target)
 
 
-def at_once(target: Target, author: Author, verb: Callable[[DocumentTarget], T]) -> T:
+def at_once[T](target: Target, author: Author, verb: Callable[[DocumentTarget], T]) -> T:
     """Commit all that a verb does to the configuration as one transaction. The status section stays as it is."""
     from crm.admin.verbs.documents import (
         DocumentTarget,  # The status only prints commands, and starts faster without it.

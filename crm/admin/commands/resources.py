@@ -5,7 +5,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field, replace
-from typing import TYPE_CHECKING, ClassVar, Final, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final, Self
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from crm.admin.verbs.documents import DocumentTarget
     from crm.admin.verbs.target import Target
 
-T = TypeVar("T")
 FOREVER: Final = "forever"
 """Lifetime of a move or ban that only ends when it is cleared."""
 _WANTS: Final = {
@@ -134,7 +133,7 @@ class RenewDefaults(Command[dict[str, list[str]]]):
 
 
 @dataclass(frozen=True)
-class OnResource(Command[T]):
+class OnResource[T](Command[T]):
     """A command about one resource, and perhaps one of its nodes."""
 
     resource: str

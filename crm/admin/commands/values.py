@@ -3,7 +3,7 @@
 from abc import abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -19,11 +19,9 @@ if TYPE_CHECKING:
     from crm.admin.editing.configuration import Configuration
     from crm.admin.verbs.target import Target
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class ValueOfResource(Command[T]):
+class ValueOfResource[T](Command[T]):
     """A command about a value of a resource. `kind`: param, meta or utilization."""
 
     resource: str
@@ -70,7 +68,7 @@ class DeleteValue(ValueOfResource[list[values.Value]]):
 
 
 @dataclass(frozen=True)
-class ValueOfNode(Command[T]):
+class ValueOfNode[T](Command[T]):
     """A command about a value of a node. `kind`: attribute, utilization or status-attr."""
 
     node: str
@@ -125,7 +123,7 @@ class DeleteNodeValue(ValueOfNode[object]):
 
 
 @dataclass(frozen=True)
-class Configure(Command[T]):
+class Configure[T](Command[T]):
     """A command of the level `configure`. The shell calls `edit` itself, because that level may collect edits."""
 
     @abstractmethod

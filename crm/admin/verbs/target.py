@@ -22,11 +22,9 @@ from crm.api.client import Client, acting_user
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Any, Final, Protocol, TypeVar
+    from typing import Any, Final, Protocol
 
     from lxml.etree import _Element
-
-    T = TypeVar("T")
 
     class Target(Protocol):
         """Protocol of a target, with the `call` of `crm.api.client.Client`."""
@@ -156,7 +154,7 @@ def conditional_commit(apply: Callable[..., object], base: _Element, wanted: _El
         apply(operation="transaction", steps=steps, **unchanged)
 
 
-def edit(target: Target, action: Callable[[_Element], T], client: str = "crm") -> T:
+def edit[T](target: Target, action: Callable[[_Element], T], client: str = "crm") -> T:
     """Let `action` change a copy of the CIB, and commit the differences. Return the result of `action`.
 
     The differences are one transaction. If the configuration has changed since it was read, `action` runs again on the

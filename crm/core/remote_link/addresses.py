@@ -10,7 +10,7 @@ import socket
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from crm.api.name_services import look_up_host
 from crm.core.remote_link.frames import NotServing
@@ -21,9 +21,6 @@ STAGGER_S: Final = 0.25
 
 class Closable(Protocol):
     async def close(self) -> None: ...
-
-
-Found = TypeVar("Found", bound=Closable)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +42,7 @@ async def places(address: str, port: int) -> list[Place]:
     return list(dict.fromkeys(Place(family, place) for family, _, _, _, place in found))
 
 
-async def first(attempts: Iterable[Callable[[], Coroutine[Any, Any, Found]]]) -> Found:
+async def first[Found: Closable](attempts: Iterable[Callable[[], Coroutine[Any, Any, Found]]]) -> Found:
     """Return the result of the first successful attempt, and close those of others.
 
     If all fail, raise the error that says most about the machine: NotServing, or else the first one.

@@ -3,14 +3,11 @@
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from agents.common.process import cpu_weight
 
-_Result = TypeVar("_Result")
 
-
-async def in_own_thread(work: Callable[[], _Result]) -> _Result:
+async def in_own_thread[Result, T](work: Callable[[], T]) -> T:
     """Call a function in a new thread, and return its result. It must not change trees of the event loop.
 
     All trees that lxml parses in one thread share a table of names, which has no lock. A thread of a pool would use its

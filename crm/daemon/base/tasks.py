@@ -6,11 +6,10 @@ The event loop keeps only weak references to tasks, and it reports a forgotten e
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 Broken = Callable[[BaseException], None]
 """Callback for an internal error. In a daemon it ends the process."""
-_Result = TypeVar("_Result")
 
 
 class Tasks:
@@ -21,7 +20,7 @@ class Tasks:
         # A dictionary keeps the order, so a simulated run cancels its tasks in the same order each time.
         self._running: dict[asyncio.Task[Any], None] = {}
 
-    def start(self, work: Coroutine[Any, Any, _Result]) -> asyncio.Task[_Result]:
+    def start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.create_task(work)
         self._running[task] = None
         task.add_done_callback(self._ended)

@@ -7,7 +7,7 @@ events from messaging change the CIB. So each of them first waits until no threa
 
 import asyncio
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from lxml import etree
 
@@ -15,8 +15,6 @@ from crm.daemon.base.own_thread import in_own_thread
 
 MANY_HISTORIES: Final = 5000
 """Number of histories, over all nodes, from which a CIB is large. Its text then takes about 50 ms."""
-
-_Result = TypeVar("_Result")
 
 
 class Reader:
@@ -32,14 +30,14 @@ class Reader:
         holders = self._document().iterfind("status/node_state/lrm/lrm_resources")
         return self._turn.locked() or sum(map(len, holders)) >= MANY_HISTORIES
 
-    async def read(self, work: Callable[[etree._Element], _Result]) -> _Result:
+    async def read[T](self, work: Callable[[etree._Element], T]) -> T:
         """Call a function with the document, and return its result. The function must not change the document."""
         if not self.is_slow:
             return work(self._document())
         # A thread cannot be cancelled. So the document stays locked, even if the caller is cancelled.
         return await asyncio.shield(self._in_turn(work))
 
-    async def _in_turn(self, work: Callable[[etree._Element], _Result]) -> _Result:
+    async def _in_turn[T](self, work: Callable[[etree._Element], T]) -> T:
         async with self._turn:
             document = self._document()
             return await in_own_thread(lambda: work(document))

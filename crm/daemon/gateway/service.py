@@ -10,7 +10,7 @@ import contextlib
 import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError, ErrorItem
@@ -35,7 +35,6 @@ from crm.health.status.read import read
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
 
-T = TypeVar("T")
 CHUNK_BYTES: Final = 64 * 1024
 MAX_VERBS: Final = 32
 """Maximum number of verbs that run at a time. Further ones wait."""
@@ -235,7 +234,9 @@ class ClusterService:
         return grpc_errors.items(items)
 
 
-def _known(table: Mapping[int, T], asked: pb.ActOnResourceRequest | pb.ActOnNodeRequest | pb.ActOnTicketRequest) -> T:
+def _known[T](
+    table: Mapping[int, T], asked: pb.ActOnResourceRequest | pb.ActOnNodeRequest | pb.ActOnTicketRequest
+) -> T:
     """Return the entry of a request's action. Raise ApiError if it has none, or one that only a newer client knows."""
     action = asked.action
     if not action:

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from crm.api.server import Call
 from crm.core.controller.status import Update
@@ -26,8 +26,6 @@ from crm.health.availability.last_served import LastServed
 from crm.health.availability.observer import AvailabilityObserver, Situation
 from crm.health.availability.record import Evidence, Piece
 from crm.health.availability.recorder import Listener, Onset, PieceRecorder, before_notice
-
-T = TypeVar("T")
 
 JOINING_MS: Final = 100
 """Time between two looks while the members synchronise. No event tells the end of that."""
@@ -171,7 +169,7 @@ class Recorder:
 
     # --- saving ------------------------------------------------------------------------------------------------------
 
-    async def on_disk(self, work: Callable[[], T]) -> T:
+    async def on_disk[T](self, work: Callable[[], T]) -> T:
         """Do work in a thread, after all earlier work. It is completed even if the caller stops waiting."""
 
         def ended(task: asyncio.Future[T]) -> None:

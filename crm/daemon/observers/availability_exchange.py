@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -18,7 +18,6 @@ from crm.daemon.base import clock
 from crm.daemon.observers.availability_files import AvailabilityFiles
 from crm.health.availability.last_served import LastServed
 
-T = TypeVar("T")
 Page = dict[str, Any]
 
 LIMIT_S: Final = 10.0
@@ -37,7 +36,7 @@ class Host(Protocol):
     async def save(self) -> None:
         """Store what this node has seen until now."""
 
-    async def on_disk(self, work: Callable[[], T]) -> T:
+    async def on_disk[T](self, work: Callable[[], T]) -> T:
         """Do work on the files, after all earlier work."""
 
 

@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from ipaddress import ip_address
 from pathlib import Path, PurePath
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from agents.checks.disk_space import LOST, is_read_only_on_purpose
 from agents.common.foreign_text import unescape_path
@@ -45,8 +45,6 @@ _REACHES: Final = {
     Reach.NOBODY: (Result.UNSURE, "no machine on {} answers"),
 }
 
-_Value = TypeVar("_Value")
-
 
 class _Lane:
     """A thread that does one piece of work after the other. Nobody joins it, because it may hang for ever."""
@@ -55,7 +53,7 @@ class _Lane:
         self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         threading.Thread(target=self._run, name="probe", daemon=True).start()
 
-    async def call(self, work: Callable[[], _Value]) -> _Value:
+    async def call[T](self, work: Callable[[], T]) -> T:
         run, result = errand(work)
         self._work.put(run)
         return await result
@@ -85,7 +83,7 @@ class NodeTests:
         self._below_volumes: set[str] = set()
 
     @staticmethod
-    async def beside(work: Callable[[], _Value]) -> _Value:
+    async def beside[T](work: Callable[[], T]) -> T:
         """Return the result of long work on a tree of its own. Raise RuntimeError if no thread can start."""
         return await in_own_thread(work)
 

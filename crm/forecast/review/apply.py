@@ -1,7 +1,7 @@
 """Make the change of a command."""
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from crm.admin.commands.command import ANYBODY, Author, Command, Departure
 from crm.admin.commands.costs import EVERYTHING, Kind
@@ -11,12 +11,11 @@ if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
     from crm.forecast.review.command import Review
 
-T = TypeVar("T")
 PATIENCE_S: Final = 30.0
 """Time for a standby to catch up before its primary's node goes. It is below the timeout of the network API."""
 
 
-def apply(command: Command[T], cluster: Target, accepted: Collection[Kind], author: Author = ANYBODY) -> T:
+def apply[T](command: Command[T], cluster: Target, accepted: Collection[Kind], author: Author = ANYBODY) -> T:
     """Run a command, and return its result. Raise `Refused` instead if it has a cost of a kind that is not accepted.
 
     The costs are those of this moment, because the cluster may have changed while a person read the review.

@@ -33,7 +33,7 @@ class Onset(NamedTuple):
     down_ms: int
 
     def earliest(self, other: Onset | None) -> Onset:
-        return self if other is None else Onset(*map(min, self, other))
+        return self if other is None else Onset(*map(min, self, other, strict=False))
 
     def not_before(self, at_ms: int) -> Onset:
         return Onset(max(at_ms, self.worked_ms), max(at_ms, self.down_ms))

@@ -12,7 +12,6 @@ connection itself is disabled or has failed. Other obstacles, such as a missing 
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import TypeAlias
 
 from crm.policy.actions.fencing import probes_for_arrival
 from crm.policy.actions.model import ASYM, BLOCK, MIN, ORD, RUNNABLE, Action
@@ -20,9 +19,9 @@ from crm.policy.actions.plan import Plan
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Clone, Group, Node, NodeKind, Primitive, Resource, Role
 
-Step: TypeAlias = Resource | Action | None
+type Step = Resource | Action | None
 """One side of an ordering: a resource, or a pseudo-action that counts resources."""
-Needs: TypeAlias = Mapping[Step, list[Step]]
+type Needs = Mapping[Step, list[Step]]
 
 
 def await_unreached(plan: Plan, colocations: Iterable[Colocation]) -> None:

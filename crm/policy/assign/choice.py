@@ -1,7 +1,7 @@
 """Chooses one of the allowed nodes for a resource (spec: Comparing two nodes; Choosing a node)."""
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from crm.policy.assign import utilization
 from crm.policy.model import INFINITY, Choice, Clone, Node, Primitive, Resource, Scores
@@ -9,10 +9,8 @@ from crm.policy.model import INFINITY, Choice, Clone, Node, Primitive, Resource,
 if TYPE_CHECKING:
     from crm.policy.assign.state import Run
 
-T = TypeVar("T")
 
-
-def merge_sort(items: list[T], compare: Callable[[T, T], int]) -> list[T]:
+def merge_sort[T](items: list[T], compare: Callable[[T, T], int]) -> list[T]:
     """Sort a list by a top-down stable merge sort.
 
     Its exact order of comparisons matters where they are not transitive (spec: Exactness).

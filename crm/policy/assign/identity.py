@@ -11,12 +11,9 @@ if nothing in the cluster tells them apart (`alike_unique_clones`).
 """
 
 from collections.abc import Collection
-from typing import TypeVar
 
 from crm.policy.constraints.read import Constraints
 from crm.policy.model import Assignment, Clone, ClusterState, Kind, Node, Primitive, Resource, Role
-
-T = TypeVar("T")
 
 
 def keep_running_instances(state: ClusterState, assignment: Assignment, unique: Collection[Clone] = ()) -> None:
@@ -107,5 +104,5 @@ def _keep_free(instances: list[Resource], unmanaged: list[Primitive], assignment
             assignment.nowhere.add(other.index)
 
 
-def _swap(values: list[T], one: Primitive, other: Primitive) -> None:
+def _swap[T](values: list[T], one: Primitive, other: Primitive) -> None:
     values[one.index], values[other.index] = values[other.index], values[one.index]

@@ -7,11 +7,10 @@ configuration. Stages that need several kinds in document order use it.
 
 import ctypes
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from crm.policy.model import INFINITY, Cause, Clone, Discovery, Node, Resource, Role
 
-SortKey: TypeAlias = tuple[int, int, int, str]
+type SortKey = tuple[int, int, int, str]
 
 
 def single(value: float) -> float:

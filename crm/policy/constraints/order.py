@@ -14,7 +14,7 @@ import itertools
 from collections.abc import Container
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from crm.policy.actions.model import ANTI, ASYM, BLOCK, FIRSTREQ, MIN, ORD, SERIAL, TGRAPH, THENREQ, Action
 from crm.policy.actions.plan import Plan
@@ -39,7 +39,7 @@ _INVERSE = {
 _RAISING = frozenset(("start", "promote", "migrate_from"))
 # (first, its action, then, its action) -> the bits of all constraints between the two so far, and the id of the first
 # of them
-Ordered: TypeAlias = dict[tuple[Resource, str, Resource, str], tuple[int, str]]
+type Ordered = dict[tuple[Resource, str, Resource, str], tuple[int, str]]
 
 
 class OrderKind(StrEnum):

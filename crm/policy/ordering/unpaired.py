@@ -9,14 +9,13 @@ gives up the bans. Otherwise it would stop the instance, and start it again with
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TypeAlias
 
 from crm.policy.actions.plan import Plan
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.model import INFINITY, Cause, Node, Resource
 from crm.policy.ordering.interleave import instances_of
 
-Unpaired: TypeAlias = Mapping[tuple[Resource, Node], Resource]
+type Unpaired = Mapping[tuple[Resource, Node], Resource]
 """For a clone and a node: the clone or bundle that has no instance there."""
 
 

@@ -8,7 +8,7 @@ In both cases the result is checked first. Errors that the edit adds prevent the
 from collections.abc import Callable
 from dataclasses import asdict
 from pathlib import Path
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import typer
 from lxml import etree
@@ -47,7 +47,6 @@ from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 
 app = make_level("configure", "Show and change the configuration.")
-T = TypeVar("T")
 WOULD_CHANGE: Final = 3
 """Exit code of `apply --plan` if the configuration differs from the file."""
 
@@ -74,7 +73,7 @@ def show(
     reading.show(shell_of(context), objects or ())
 
 
-def _translate(action: Callable[[], T]) -> T:
+def _translate[T](action: Callable[[], T]) -> T:
     """Run the action, and raise its ConfigurationError as a ShellError."""
     try:
         return action()

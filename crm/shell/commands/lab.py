@@ -9,7 +9,7 @@ from contextlib import suppress
 from enum import StrEnum
 from functools import wraps
 from pathlib import Path
-from typing import Annotated, Any, ParamSpec
+from typing import Annotated, Any
 
 import typer
 
@@ -27,7 +27,6 @@ from crm.shell.lab.quorum_disk import QuorumDiskFault
 from crm.shell.lab.volatile_disk import DiskFault
 
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
-P = ParamSpec("P")
 FORM_LIMIT_S = 60.0
 MAX_PROVIDER_S = 3600
 _DISK_WORDS = {
@@ -52,7 +51,7 @@ IsolationOption = Annotated[
 ]
 
 
-def _refusals(command: Callable[P, None]) -> Callable[P, None]:
+def _refusals[**P](command: Callable[P, None]) -> Callable[P, None]:
     """Wrap a command so that a LabError is printed as one line on stderr, with exit code 1."""
 
     @wraps(command)

@@ -14,19 +14,18 @@ from crm.shell.tools.command import Failure
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Final, TypeVar
+    from typing import Final
 
     from crm.admin.commands.command import Command
     from crm.shell.tools.cluster import Cluster
     from crm.shell.tools.command import Given, Row
 
-    T = TypeVar("T")
 
 FORCE: Final[Row] = ("", "force", "", "")
 """The row of `--force`. It has no help, so that abbreviations of Pacemaker's options, such as `--f`, stay unique."""
 
 
-def carry_out(given: Given, cluster: Cluster, command: Command[T], *, for_agents: bool = False) -> T:
+def carry_out[T](given: Given, cluster: Cluster, command: Command[T], *, for_agents: bool = False) -> T:
     """Apply a command. Raise Failure if the person declines, or if the table of costs refuses it.
 
     `for_agents`: agents and handlers depend on this call, so it is only reviewed at a terminal.
@@ -58,7 +57,7 @@ def carry_out(given: Given, cluster: Cluster, command: Command[T], *, for_agents
         raise Failure(text, exits.UNSAFE) from None
 
 
-def change(given: Given, cluster: Cluster, verb: Callable[[Cluster], T]) -> T:
+def change[T](given: Given, cluster: Cluster, verb: Callable[[Cluster], T]) -> T:
     """Change a value, as `carry_out` does with `for_agents`. Without a terminal, this loads no further module."""
     if not _may_ask(given):
         return verb(cluster)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
-from typing import Final, TypeVar
+from typing import Final
 
 from crm.cib.records.node_faults import Kind
 from crm.daemon.observers.node_tests import NodeTests, judge_check
@@ -19,8 +19,6 @@ DEFAULT_ROUTE: Final = IPv4Network("0.0.0.0/0")
 ATTEMPT_S: Final = 0.05
 SILENCE_S: Final = 0.9
 """The time for questions that nobody answers."""
-
-_Value = TypeVar("_Value")
 
 
 @dataclass(slots=True)
@@ -53,7 +51,7 @@ class SimulatedProbes(NodeTests):
         self._writes = self._silences = 0
 
     @staticmethod
-    async def beside(work: Callable[[], _Value]) -> _Value:
+    async def beside[T](work: Callable[[], T]) -> T:
         return work()
 
     async def locate(

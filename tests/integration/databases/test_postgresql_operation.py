@@ -92,7 +92,7 @@ def test_a_setting_is_tried_before_it_can_stop_the_copies(programs, monkeypatch)
         n1, n2 = pair
         pair.begin()
         wrong = ("shared_preload_libraries", "session_preload_libraries", "max_connections", "ssl", "max_wal_senders")
-        values = " ".join(map("{}={}".format, wrong, ("typo", "typo", 2, "on", 0)))
+        values = " ".join(map("{}={}".format, wrong, ("typo", "typo", 2, "on", 0), strict=False))
         reload(pair, settings=f"{values} max_locks_per_transaction=32")
         pair.until(lambda: all(seen(node).pending == ("max_locks_per_transaction",) for node in pair))
         assert [node.attributes["db-rejected"] for node in pair] == [", ".join(wrong)] * 2

@@ -8,7 +8,7 @@ import re
 import time
 from collections.abc import Callable, Iterable
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol
 
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.problems import UNSAFE, VerbError
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
     from crm.admin.verbs.target import Target
 
-T = TypeVar("T")
 _PROMOTED: Final = re.compile(r"-> Promoted (\S+)$|-> (\S+) Promoted$")
 """Pattern for the node on which a step promotes an instance. Several kinds of steps do this: Promote, Move..."""
 _PRIMARY: Final = re.compile(r"Promoted |\S+ -> \S+ Promoted$")
@@ -43,7 +42,7 @@ class Step(Protocol):
     def where(self) -> str: ...
 
 
-def careful(
+def careful[T](
     target: Target, verb: Callable[[Target], T], *, force: bool = False, trial: Callable[[Target], object] | None = None
 ) -> T:
     """Run a verb. Raise VerbError (unsafe) instead if the change would lose data of a standby, unless forced.

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from ipaddress import AddressValueError, IPv4Address
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import parse_qs
 
 from crm.shell.lab.provider.dialect import Answer, Budget, Dialect, Refusal, Request
@@ -74,7 +74,6 @@ _HARDWARE: Final = {
     },
 }
 Json = dict[str, Any]
-Numbered = TypeVar("Numbered", Machine, Address, Action)
 
 
 class Hetzner(Dialect):
@@ -205,7 +204,7 @@ class Hetzner(Dialect):
         address = self._unlocked(_find(request, self.project.addresses), operation)
         return self.project.order(Kind.UNASSIGN, None, request.caller, operation, address)
 
-    def _unlocked(self, subject: Numbered, operation: str) -> Numbered:
+    def _unlocked[Numbered: (Machine, Address, Action)](self, subject: Numbered, operation: str) -> Numbered:
         assert not isinstance(subject, Action)
         locked = isinstance(subject, Machine) and self.project.faults.strikes(Fault.LOCKED, subject.node, operation)
         if locked or self.project.running(subject):
@@ -272,7 +271,7 @@ def _format(status: int, body: Json) -> Answer:
     return Answer(status, "application/json", json.dumps(body).encode())
 
 
-def _find(request: Request, among: Sequence[Numbered]) -> Numbered:
+def _find[Numbered: (Machine, Address, Action)](request: Request, among: Sequence[Numbered]) -> Numbered:
     number = int(_NUMBER.findall(request.path)[0])
     for each in among:
         if each.number == number:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -17,7 +17,6 @@ from crm.health.availability.fetch_times import CALM_MS, HOUR_MS, PAUSE_MS, Fetc
 from crm.health.availability.last_served import LastServed
 from crm.health.availability.record import DAY_MS, Evidence, Piece
 
-T = TypeVar("T")
 DC, SIZE = 1, 6
 
 
@@ -49,7 +48,7 @@ class Member:
     async def save(self) -> None:
         self.files.save()
 
-    async def on_disk(self, work: Callable[[], T]) -> T:
+    async def on_disk[T](self, work: Callable[[], T]) -> T:
         return work()
 
     def services(self) -> set[str]:
