@@ -21,6 +21,8 @@ from agents.databases import lag_queries
 from agents.databases.lag_queries import Answer, Login, NoAnswer
 from agents.sdk import Agent, NotInstalled, State, parameter
 from agents.sdk.agent import cluster_tool
+lazy from agents.databases.setup import redis
+lazy from agents.runner.host import StepError  # Each monitor would have to load them.
 
 STEPS_S: Final = (0, 10, 60, 600, 3600)
 """Values of the delay. Longer ones are multiples of the last."""
@@ -81,9 +83,6 @@ class Replication(Agent):
 
     def _repair_log(self) -> None:
         """Debian's agent cannot do this, so the wizard starts this resource before Redis."""
-        from agents.databases.setup import redis
-        from agents.runner.host import StepError  # Each monitor would have to load them.
-
         try:
             if done := redis.repair_log():
                 self.log(done, "WARNING")

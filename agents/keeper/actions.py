@@ -21,6 +21,8 @@ from agents.common.code_root import CODE_ROOT
 from agents.common.formats import monitor_result
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import AgentFailure, Daemon, NotInstalled, State
+lazy from agents.keeper.cluster import Cluster
+lazy from agents.keeper.facts import Report
 
 if TYPE_CHECKING:
     from agents.keeper.account import Account
@@ -183,9 +185,6 @@ class Actions(CommonParameters):
 
     def _report_rest(self, server: Runner) -> None:
         """Tell the others what this node knows, although it does not run the database."""
-        from agents.keeper.cluster import Cluster
-        from agents.keeper.facts import Report
-
         with server.account.acting(), suppress(AgentFailure, OSError):
             cluster, notes = Cluster(self), server.folder.notes
             view = cluster.view()

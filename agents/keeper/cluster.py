@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
 
 from agents.common.formats import replication_lag, replication_record
 from agents.common.formats.replica_status import ATTRIBUTE as SIGHT
 from agents.common.formats.replication_record import Condition, ReplicationRecord
 from agents.common.ipc import errors
-from agents.common.ipc.client import Client
+from agents.common.ipc.client import Client, Question
 from agents.common.ipc.errors import ApiError
 from agents.keeper import facts, links, rules
 from agents.keeper.account import privileged
@@ -25,9 +25,6 @@ from agents.keeper.clock import Clock
 from agents.keeper.facts import Report
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import AgentFailure
-
-if TYPE_CHECKING:
-    from agents.common.ipc.client import Question
 
 TIMEOUT_S: Final = 10.0
 LINKS_S: Final = 1.0

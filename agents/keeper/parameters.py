@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar
+lazy import ipaddress  # Most actions do not need it.
 
 from agents.sdk import Agent, Misconfigured
 
@@ -50,8 +51,6 @@ class CommonParameters(Agent):
 
     def check_common(self, *paths: str) -> None:
         """Check the parameters of this class, and those with these names, which are paths."""
-        import ipaddress  # Most actions do not need it.
-
         for name in paths:
             if (path := str(getattr(self, name))) and not re.fullmatch("/.+", path):
                 raise Misconfigured(f"{name} is {path!r}, expected an absolute path")

@@ -10,15 +10,13 @@ A rest decides nothing. It only ends, and the rounds judge what has happened.
 
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
+from agents.common.ipc.client import Question
 from agents.keeper.alarms import Alarms
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster
 from agents.sdk import AgentFailure
-
-if TYPE_CHECKING:
-    from agents.common.ipc.client import Question
 
 QUIET_S: Final = 2.0
 """Time for which the state has to stay the same before the alarms are set."""

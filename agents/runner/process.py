@@ -25,12 +25,10 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.linux.syscalls import memory_file, pidfd_open
-
-if TYPE_CHECKING:
-    from agents.runner.priority import Priority
+lazy from agents.runner.priority import Priority
 
 TERM_GRACE_MS: Final = 500
 """Milliseconds between SIGTERM and SIGKILL. This is enough for a handler that removes a temporary file."""

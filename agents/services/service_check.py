@@ -19,12 +19,15 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import ClassVar, Final
+lazy import asyncio
+lazy import json
 
 from agents.common.formats.maintenance_page import PAGE_ATTRIBUTE
 from agents.common.net.health_check import FOUND, TIMEOUT_S, is_maintenance_page, problem, record, url_of
 from agents.runner.systemd import parts
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
+lazy from agents.runner.systemd.journal import last_lines, last_words
 
 ASK_AGAIN_S: Final = 0.2
 JOURNAL_S: Final = 0.5
@@ -108,8 +111,6 @@ class ServiceCheck(Agent):
     def _problem(self) -> str:
         if FOUND not in os.environ:
             return problem(self.check, self.answer_timeout)
-        import json
-
         return str(json.loads(os.environ[FOUND]))
 
     def _awaits_end_of_page(self) -> bool:
@@ -167,10 +168,6 @@ class ServiceCheck(Agent):
 
     def _failure(self, found: str, since: float, quoted: str = "") -> AgentFailure:
         """Print what the units have logged since a time, and return the failure. `quoted`: a unit that has ended."""
-        import asyncio
-
-        from agents.runner.systemd.journal import last_lines, last_words
-
         for name in self.units.split():
             begin = min(since, _time(self._show(name), _BEGAN) or since) if name == quoted else since
             lines = asyncio.run(last_lines(name, begin, os.environ, JOURNAL_S))

@@ -4,6 +4,9 @@ import os
 import shlex
 from pathlib import Path
 
+lazy import jinja2
+lazy from jinja2.sandbox import ImmutableSandboxedEnvironment
+
 from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.agent import cluster_tool
@@ -92,9 +95,6 @@ class Template(Agent):
             pending.unlink()
 
     def _render(self) -> str:
-        import jinja2
-        from jinja2.sandbox import ImmutableSandboxedEnvironment
-
         try:
             found = cluster.read(self.run(cluster_tool("crm_mon"), "-1", "--output-as=xml"))
             environment = ImmutableSandboxedEnvironment(

@@ -18,10 +18,7 @@ import _thread
 import os
 import sys
 import time
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final, NoReturn
+lazy from typing import Final, NoReturn
 
 OK: Final = 0  # `Final` is never evaluated, because annotations stay text.
 ERROR: Final = 1

@@ -7,6 +7,8 @@
 older version.
 """
 
+lazy from typing import Any
+
 from agents.common.ipc import client
 from agents.common.ipc.client import (
     COMMANDS_FOLDER,
@@ -19,10 +21,6 @@ from agents.common.ipc.client import (
     socket_path,
 )
 from agents.common.ipc.errors import ApiError
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any
 
 __all__ = [
     "Client",

@@ -22,7 +22,7 @@ _USERS: Final = ThreadPoolExecutor(AT_ONCE, "users")
 _HOSTS: Final = ThreadPoolExecutor(AT_ONCE, "hosts")
 
 
-async def look_up_users[Result, T](work: Callable[..., T], *arguments: object) -> T:
+async def look_up_users[T](work: Callable[..., T], *arguments: object) -> T:
     """Call a function that reads users or groups, and return its result."""
     return await asyncio.get_running_loop().run_in_executor(_USERS, work, *arguments)
 

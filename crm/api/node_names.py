@@ -1,8 +1,6 @@
 """Matches the names of nodes without regard to case, as Pacemaker does. Agents such as pgsql rely on this."""
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable
+lazy from collections.abc import Iterable
 
 
 def spelled(name: str, known: Iterable[str]) -> str:

@@ -1,14 +1,11 @@
 """Says which IP address a resource sets."""
 
-from typing import TYPE_CHECKING
+lazy from lxml.etree import _Element
 
 from agents.common.known_agents import Kind
 from crm.cib import claims
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def set_by(settings: Reader, primitive: _Element) -> str:

@@ -8,15 +8,13 @@ import ipaddress
 import posixpath
 import shlex
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+lazy from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.known_agents import Claim, Kind, Row
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.cib.settings import Reader
+lazy from crm.cib.settings import Reader
 
 PORTS: Final = (Kind.PORT, Kind.PEER_PORT, Kind.CHECK_PORT)
 _PATHS: Final = (Kind.DATA_FOLDER, Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT, Kind.EXPORT, Kind.MACHINE)

@@ -4,6 +4,7 @@ reports.
 
 from importlib import import_module
 from typing import Any, Final
+lazy import zlib
 
 _MAGIC: Final = ((b"BZh", "bz2"), (b"\x1f\x8b", "gzip"), (b"\xfd7zXZ\x00", "lzma"))
 
@@ -61,8 +62,6 @@ def _machine(kind: str) -> Any:
 
         return bz2.BZ2Decompressor()
     if kind == "gzip":
-        import zlib
-
         return zlib.decompressobj(zlib.MAX_WBITS | 16)
     import lzma
 

@@ -13,14 +13,13 @@ import re
 import time
 from datetime import date, timedelta
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.durations import iso_seconds, loosely
 from crm.cib.integers import parse_integer, to_integer
 from crm.cib.options import OPERATION_META
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 DAY: Final = 86400
 MAX_INTERVAL_MS: Final = 2**32 - 1

@@ -9,18 +9,14 @@ does not decide, they are in the reverse order of the document.
 Spec: Operation keys; Order of history entries; Entries that count; After all entries of a resource on a node.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cmp_to_key
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from lxml.etree import XPath
+from lxml.etree import XPath, _Element
 
 from crm.cib.integers import parse_integer
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from lxml.etree import _Element
 
 # How an operation has ended.
 MIGRATED: Final = "#migrated-"

@@ -16,7 +16,9 @@ A `Reader` remembers what it has looked up. Make a new one after a change of the
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from crm.cib import options, values, xml
 from crm.cib.dates import parse_interval_ms
@@ -27,9 +29,6 @@ from crm.cib.nvsets import NvSet, apply_sets, named_pairs, ordered_sets
 from crm.cib.options import Option
 from crm.cib.rules import Context, passes
 from crm.cib.upgrades import dashed_option
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 UTILIZATION: Final = "utilization"
 _PARENTS: Final = frozenset(("group", "clone", "master", "bundle"))

@@ -9,9 +9,12 @@ executor and the interlock follow the operations themselves, and not their histo
 compares all four.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.history import (
     CANCELLED,
@@ -25,11 +28,6 @@ from crm.cib.history import (
     sorted_entries,
 )
 from crm.cib.records.live_migrations import SOURCE
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from lxml.etree import _Element
 
 
 class State(StrEnum):

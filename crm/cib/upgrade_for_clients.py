@@ -8,15 +8,12 @@ a transaction of normal operations, for the configuration that it has read.
 
 from copy import deepcopy
 from dataclasses import replace
-from typing import TYPE_CHECKING
+
+lazy from lxml.etree import _Element
 
 from crm.cib import difference, schema, xml
 from crm.cib.operations import Kind, Operation
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.cib.report import ReportItem
+from crm.cib.report import ReportItem
 
 
 def resolved(document: _Element, operation: Operation) -> tuple[Operation, tuple[ReportItem, ...]]:

@@ -12,15 +12,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+lazy from lxml.etree import _Element
 
 from crm.cib import xml
 from crm.cib.values import FALSE
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 ID: Final = "maintenance-window"
 SWITCHES: Final = {

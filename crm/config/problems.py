@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
+lazy from difflib import get_close_matches
 
 _INTEGER = re.compile(r"-?[0-9]{1,15}")
 
@@ -67,8 +68,6 @@ def quotes_hint(expected: str, value: Any) -> str:
 
 def expected(name: str, known: Sequence[str]) -> str:
     """Return the known names for a message about an unknown one, with the one that is probably meant."""
-    from difflib import get_close_matches
-
     close = get_close_matches(name.lower().replace("-", "_"), known, 1)
     meant = f"did you mean {close[0]}? " if close else ""
     return f"{meant}expected one of {', '.join(known)}"

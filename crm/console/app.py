@@ -39,6 +39,11 @@ from crm.console.web import (
     to_login,
     visitor_of,
 )
+lazy from crm.console.pages.action import PlanPage, ProgressPage
+lazy from crm.console.pages.node import NodePage
+lazy from crm.console.pages.replacement import ReplacementPage
+lazy from crm.console.pages.resource import ResourcePage
+lazy from crm.console.pages.ticket import TicketPage
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _log: Final = logging.getLogger("vigil.console")
@@ -276,31 +281,19 @@ class Pages:
             case [""]:
                 return Overview(html), "Overview"
             case ["resource", name]:
-                from crm.console.pages.resource import ResourcePage
-
                 return ResourcePage(html, unquote(name)), unquote(name)
             case ["node", name]:
-                from crm.console.pages.node import NodePage
-
                 return NodePage(html, unquote(name)), unquote(name)
             case ["node", name, "old" | "new" as machine]:
-                from crm.console.pages.replacement import ReplacementPage
-
                 return ReplacementPage(html, unquote(name), machine), f"Replace {unquote(name)}"
             case ["ticket", name]:
-                from crm.console.pages.ticket import TicketPage
-
                 return TicketPage(html, unquote(name)), unquote(name)
             case ["do"]:
-                from crm.console.pages.action import PlanPage
-
                 command = understand(_command(query))
                 return PlanPage(html, command, visitor.csrf), command.title
             case ["progress", identity]:
                 job = self._console.jobs.find(identity, visitor.name)
                 if job is not None:
-                    from crm.console.pages.action import ProgressPage
-
                     return ProgressPage(html, job), job.title
         raise ApiError(errors.NOT_FOUND, "there is no such page")
 

@@ -7,10 +7,13 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import Target
 from crm.cib import addresses
 from crm.cib.records import drills
 from crm.cib.records.drills import Visited
@@ -22,18 +25,12 @@ from crm.health.checks.results import Results
 from crm.health.proof import Evidence
 from crm.health.protocols import Socket, sockets_of
 from crm.health.status.left_behind import Writes
-from crm.health.status.model import State
+from crm.health.status.model import ClusterStatus, ResourceStatus, State
 from crm.health.status.services import leaves, pieces, services
 from crm.policy import needs
 from crm.policy.related import related
 from crm.workflows.protect import ports
 from crm.workflows.protect.service import services as configured
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.health.status.model import ClusterStatus, ResourceStatus
 
 MAX_PRIMITIVES: Final = 400
 """A larger cluster is rehearsed only by the page What if."""

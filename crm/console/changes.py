@@ -7,19 +7,17 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, lru_cache, partial
 from itertools import islice, pairwise
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import Target
 from crm.cib import xml
 from crm.console.change_summary import MAX_NAMED, ChangeSummary, deeds
 from crm.core.events import causes
 from crm.health.status.given_reason import reason_in
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 SOON_S: Final = 1800
 """Time in seconds after a change within which a failure may be its consequence."""

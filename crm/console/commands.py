@@ -8,7 +8,7 @@ agrees. So users learn the commands from the console, and each proposal of `crm 
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -18,12 +18,11 @@ from crm.admin.commands.costs import NOT_FORCED, Client, Refused, Stance, senten
 from crm.admin.commands.forms import Form
 from crm.admin.commands.resources import Placement
 from crm.admin.commands.values import SetValue
+from crm.admin.verbs.target import Target
 from crm.console.jobs import Awaited
 from crm.forecast.review.apply import apply, fresh_review
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.forecast.review.command import Review
+lazy from crm.console.hidden_secrets import Cover
+lazy from crm.forecast.review.command import Review, review
 
 PROGRAM: Final = "console"
 _REFUSED: Final = Client.CONSOLE.kinds(Stance.REFUSES)
@@ -76,8 +75,6 @@ class Command:
 
     def permitted(self) -> command.Command[object]:
         """Return the value. Raise ApiError if it sets a secret, which the page and the browser's history would show."""
-        from crm.console.hidden_secrets import Cover
-
         if isinstance(value := self.value, SetValue) and value.kind == "param" and Cover().hides(value.name):
             text = f"{value.name} is a secret: change it in the form with the parameters of {value.resource}"
             raise ApiError(errors.BAD_REQUEST, text)
@@ -85,10 +82,6 @@ class Command:
 
     def review(self, target: Target) -> Review:
         """Return the steps and costs. Raise ApiError if the command would be refused."""
-        from crm.forecast.review.command import (
-            review,  # The policy engine needs much memory, and most pages do without it.
-        )
-
         found = review(self.permitted(), target)
         try:
             found.refuse(_REFUSED)

@@ -2,18 +2,14 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from aiohttp import web
+lazy from aiohttp.typedefs import Handler
 
 from agents.common.ipc.errors import ApiError
 from crm.console.unsent_forms import UNFINISHED, UnsentForms
-from crm.console.web import redirect, visitor_in, visitor_of
-
-if TYPE_CHECKING:
-    from aiohttp.typedefs import Handler
-
-    from crm.console.web import Console
+from crm.console.web import Console, redirect, visitor_in, visitor_of
+lazy from crm.console.pages.configuration import draft_of
 
 
 def install(app: web.Application, console: Console, at: Callable[[str, str], Handler]) -> None:
@@ -48,7 +44,6 @@ async def keep_entries(request: web.Request, handler: Handler) -> web.StreamResp
         return await handler(request)
     # A console that only shows the overview does not load the editor.
     from crm.console.hidden_secrets import sealed_in
-    from crm.console.pages.configuration import draft_of
 
     author, visitor = visitor_in(sealed_in(str(form["sealed"]))), visitor_of(request)
     if author is None:

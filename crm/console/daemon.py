@@ -5,17 +5,14 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.process.heap import Heap
-from crm.admin.verbs.target import Cluster
+from crm.admin.verbs.target import Cluster, Target
 from crm.api.aio import AsyncClient
 from crm.api.server import CONSOLE_CHALLENGE, CONSOLE_CLOSE, CONSOLE_OPEN, CONSOLE_START, LOGIN
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 MAX_VERBS: Final = 4
 """Maximum number of verbs and policy engine decisions that run at a time. Others wait."""

@@ -12,7 +12,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -27,7 +28,7 @@ from crm.admin.editing.undo import undone
 from crm.admin.verbs import values
 from crm.admin.verbs.commit_check import check_commit
 from crm.admin.verbs.secrecy import Secrets, marked_by
-from crm.admin.verbs.target import conditional_commit
+from crm.admin.verbs.target import Target, conditional_commit
 from crm.cib import ownership, xml
 from crm.console.forms import entries as forms
 from crm.console.forms.entries import Entries
@@ -35,11 +36,6 @@ from crm.console.forms.model import FieldError
 from crm.forecast.review import plan
 from crm.forecast.review.command import Review
 from crm.workflows.driver.plan import Report, Tell, Work
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 CLIENT = "console"
 

@@ -20,6 +20,9 @@ from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
 from agents.common import secrecy
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -105,17 +108,12 @@ def opened_text(text: str, session: str) -> str:
 
 
 def _encrypted(key: bytes, text: str) -> str:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     nonce = secrets.token_bytes(NONCE_BYTES)
     return base64.b64encode(nonce + AESGCM(key).encrypt(nonce, text.encode(), None)).decode()
 
 
 def _decrypted(key: bytes, text: str) -> str:
     """Return the plain text; "" if the text is damaged, or was made with another key."""
-    from cryptography.exceptions import InvalidTag
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     try:
         data = base64.b64decode(text, validate=True)
         return AESGCM(key).decrypt(data[:NONCE_BYTES], data[NONCE_BYTES:], None).decode()

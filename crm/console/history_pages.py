@@ -6,15 +6,13 @@ page, so that stories at its edges are complete.
 """
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.console.event_groups import Record, Story, stories
 from crm.core.events import words
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.changes import Change, Changes
-    from crm.health.status.model import ClusterStatus
+from crm.health.status.model import ClusterStatus
+lazy from crm.admin.verbs.target import Target
+lazy from crm.console.changes import Change, Changes
 
 PAGE: Final = 25
 PORTION: Final = 2000

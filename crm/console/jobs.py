@@ -15,6 +15,7 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.lifecycle import settle
 from crm.api.client import MAX_REASON
 from crm.workflows.driver.plan import Report, Tell
+lazy from crm.forecast.review import outcome  # The policy engine needs much memory, and most pages do without it.
 
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
@@ -166,8 +167,6 @@ class Jobs:
 
 
 def _miss(target: Target, change: Review) -> Miss | None:
-    from crm.forecast.review import outcome  # The policy engine needs much memory, and most pages do without it.
-
     try:
         outcome.confirm(target, change)
     except outcome.Missed as missed:

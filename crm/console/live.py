@@ -18,11 +18,12 @@ import time
 from collections.abc import AsyncGenerator, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.process.garbage import without_collection
+from crm.admin.verbs.target import Target
 from crm.admin.verbs.tickets import Ticket, tickets_in
 from crm.cib import addresses, xml
 from crm.cib.windows import Window, windows
@@ -30,11 +31,8 @@ from crm.health.status.headline import Headline, Health, headline
 from crm.health.status.merge import has_reasons, is_enough, merged
 from crm.health.status.model import ClusterStatus
 from crm.health.status.read import read
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.api.aio import AsyncClient
-    from crm.console.daemon import Daemon
+lazy from crm.api.aio import AsyncClient
+lazy from crm.console.daemon import Daemon
 
 SETTLE_S: Final = 0.1
 """Minimum pause in seconds between two statuses. One status is enough for a burst of events."""

@@ -6,7 +6,8 @@ although it stays down now, or if the agent would get other parameters or time l
 
 from copy import deepcopy
 from functools import cached_property
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.admin.editing.configuration import ConfigurationError
 from crm.admin.editing.undo import undone
@@ -15,12 +16,8 @@ from crm.health.status.resources import MAX_EXPLAINED
 from crm.policy.affected_resources import AffectedResources
 from crm.policy.constraints.read import read_constraints
 from crm.policy.excerpt import of_resources
+from crm.policy.model import ClusterState
 from crm.policy.state import unpack
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
 
 
 class Trial:

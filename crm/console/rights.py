@@ -6,24 +6,22 @@ passes on questions, and only has the daemon check changes. The first acceptable
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands import resources
 from crm.admin.commands.command import ANYBODY
 from crm.admin.commands.switchover import Switchover
+from crm.admin.verbs.target import Target
 from crm.admin.verbs.xmltext import quoted
 from crm.cib import difference, xml
 from crm.console.changes import Change, version
 from crm.console.commands import understand
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.console.live import Snapshot
-    from crm.console.pages.buttons import Button
+lazy from crm.console.live import Snapshot
+lazy from crm.console.pages.buttons import Button
 
 _QUESTIONS: Final = frozenset(("cib.query", "cib.version", "attribute.query", "status", "membership"))
 _OF_STATUS: Final = frozenset(("attribute.update", "resource.refresh"))

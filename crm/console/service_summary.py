@@ -8,24 +8,21 @@ calls the service proven. This module has no I/O.
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import urlsplit
 
 from agents.checks.check import Topic
 from crm.admin.verbs.replicas.replication import Progress
 from crm.forecast.rehearsal.outcome import Effect
+from crm.health.checks.results import Checked
 from crm.health.codes import Code
+from crm.health.finding import Finding
 from crm.health.proof import Evidence, Grade, Proof, judge
 from crm.health.row import Health, Impact, Level
-from crm.health.status.model import State
+from crm.health.status.model import ClusterStatus, ResourceStatus, State
 from crm.health.status.services import essentials, everything, health, leaves, pieces, services
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from crm.forecast.rehearsal.run import Result
-    from crm.health.checks.results import Checked
-    from crm.health.finding import Finding
-    from crm.health.status.model import ClusterStatus, ResourceStatus
+lazy from crm.forecast.rehearsal.run import Result
 
 MAX_REASONS: Final = 3
 """An answer has so many reasons. The list of findings has all."""

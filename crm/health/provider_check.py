@@ -5,15 +5,14 @@
 
 from collections.abc import Collection, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from agents.checks.protocol import serve
 from agents.network.cloud.checks import Round
 from agents.network.cloud.cluster import Cluster
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
+lazy from crm.admin.verbs.resources import state_in  # Most rounds repair nothing, and do not need the policy engine.
+lazy from crm.admin.verbs.target import Target, read
+lazy from crm.policy.model import ClusterState
 
 
 def may_repair(target: Target, resource: str, beside: Collection[str]) -> bool:
@@ -21,9 +20,6 @@ def may_repair(target: Target, resource: str, beside: Collection[str]) -> bool:
 
     `beside`: the resources whose addresses would move, too. Raise ApiError.
     """
-    from crm.admin.verbs.resources import state_in  # Most rounds repair nothing, and do not need the policy engine.
-    from crm.admin.verbs.target import read
-
     state, membership = state_in(read(target)), target.call("membership")
     me = membership["node"]
     awaits_fencing = any(each["outcome"] == "pending" for each in target.call("fencing.history", target=me)["history"])

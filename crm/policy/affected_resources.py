@@ -12,17 +12,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.policy.agent_values.readers import Readers
-from crm.policy.constraints.read import read_constraints
+from crm.policy.constraints.read import Constraints, read_constraints
 from crm.policy.model import Clone, ClusterState, NodeKind, Primitive
 from crm.policy.related import meters
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.constraints.read import Constraints
 
 _Graph = Mapping[str, set[str]]
 

@@ -7,7 +7,9 @@ the times at which a rule's result will change, and the problems of the input th
 Spec: Exactly one match; References by id-ref; Sets of name-value pairs.
 """
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+
+from lxml.etree import _Element
 
 from crm.cib.dates import parse_date
 from crm.cib.nvsets import NvSet, apply_sets, conditional, read_sets
@@ -16,11 +18,6 @@ from crm.cib.rules import Context
 from crm.cib.schema import upgrade
 from crm.cib.xml import CURRENT_SCHEMA
 from crm.policy.model import ReportItem
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from lxml.etree import _Element
 
 
 class Configuration:

@@ -10,9 +10,12 @@ the cluster for each constraint concerned, so it is done only when somebody asks
 
 from collections.abc import Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.history import DONE, read_entry
+from crm.policy.constraints.read import Constraints
 from crm.policy.model import (
     INFINITY,
     Assignment,
@@ -36,14 +39,8 @@ from crm.policy.reasons.placement import FOR_ROLES, FailedThere, NodeView, Place
 from crm.policy.reasons.planned import Hindered, PlannedActions, Reasoned
 from crm.policy.reasons.words import listed, place_of, signed, stopped_by_role, why_chosen
 from crm.policy.replicas import holds
-from crm.policy.schedule import schedule
+from crm.policy.schedule import Transition, schedule
 from crm.policy.values import ROLE_NAMES, show_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.constraints.read import Constraints
-    from crm.policy.schedule import Transition
 
 MAX_CONFLICTS: Final = 10
 """Number of resources in one answer for which conflicts are searched. Each search assigns the whole cluster anew."""

@@ -7,12 +7,7 @@ would break it. If a template and a tag have the same id, the template is used.
 Spec: Tags, templates and sets in constraints; Resources in constraints.
 """
 
-from typing import TYPE_CHECKING
-
-from crm.policy.model import Primitive, Resource
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
+from crm.policy.model import ClusterState, Primitive, Resource
 
 
 class Lookup:

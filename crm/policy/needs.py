@@ -9,7 +9,9 @@ needs need. Its own mirror is a part of it, and no need.
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from crm.cib import claims
@@ -17,9 +19,6 @@ from crm.cib.settings import Reader
 from crm.policy import service_parts
 from crm.policy.model import INFINITY, Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
 from crm.policy.values import parse_boolean, parse_integer, parse_score, truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 OPTION: Final = "await-needs"
 CLOCKS_DIFFER_S: Final = 5

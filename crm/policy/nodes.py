@@ -8,14 +8,12 @@ Spec: Nodes.
 """
 
 from bisect import insort
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib.nvsets import apply_sets
 from crm.policy.model import ClusterState, Node, NodeKind
 from crm.policy.values import name_key, parse_integer, parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def read_nodes(state: ClusterState) -> None:

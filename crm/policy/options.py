@@ -7,16 +7,12 @@ is cleared if the option that it belongs to is off.
 Spec: Cluster options; Node health.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.cib.nvpairs import FIRST_OPTIONS, OPTIONS
 from crm.cib.nvsets import apply_sets
 from crm.cib.settings import Setting, option_in
 from crm.policy.model import INFINITY, ClusterOptions
 from crm.policy.values import parse_integer, truthy
-
-if TYPE_CHECKING:
-    from crm.policy.configuration import Configuration
+lazy from crm.policy.configuration import Configuration
 
 
 class _Properties:

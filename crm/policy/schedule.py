@@ -14,7 +14,8 @@ become relations, and their effects are propagated. If the finished plan shows a
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.process.garbage import without_collection
 from crm.policy import refused_migrations
@@ -51,9 +52,6 @@ from crm.policy.renamed_services import with_namesakes_banned
 from crm.policy.render.summary import Summary, summarize
 from crm.policy.state import unpack
 from crm.policy.unfit import with_unfit_avoided
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 class Transition:

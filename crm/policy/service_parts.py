@@ -8,7 +8,9 @@ A database may also have accessories: a meter of its delay, and an address for r
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.formats.replication_record import CONDITION
 from agents.common.known_agents import VOLUME, Kind, Replication
@@ -16,9 +18,6 @@ from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy.related import meters
 from crm.policy.replicas import folders
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
 _DATABASES: Final = (Replication.KEEPER, Replication.SCORED, Replication.MEASURED)

@@ -10,7 +10,9 @@ Messages name no values, because a parameter can be a password.
 import time
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from crm.cib import nvpairs, xml
 from crm.cib.lenient import parse_boolean
@@ -19,11 +21,7 @@ from crm.cib.options import CLONE_META, ENABLE_ACL, spellings
 from crm.cib.report import ReportItem, Severity
 from crm.cib.rules import Context, passes
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.cib.editor import IdIndex
+lazy from crm.cib.editor import IdIndex
 
 NO_EFFECT: Final = "no-effect"
 MAX_CHECKED: Final = 500

@@ -8,7 +8,8 @@ Spec: Order of work.
 """
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib import settings
 from crm.cib.dates import EARLIEST, LATEST, parse_date
@@ -28,9 +29,6 @@ from crm.policy.resources.unpack import Builder
 from crm.policy.tags import read_tags
 from crm.policy.tickets import apply_tickets
 from crm.policy.values import parse_integer
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def effective_now(cib: _Element, argument: str | None, wall_clock: int) -> tuple[int, str]:

@@ -3,10 +3,7 @@
 Spec: Tags, templates and sets in constraints.
 """
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from crm.policy.configuration import Configuration
+lazy from crm.policy.configuration import Configuration
 
 
 def read_tags(config: Configuration) -> dict[str, list[str]]:

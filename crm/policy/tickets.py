@@ -8,7 +8,7 @@ read and before anything is assigned.
 Spec: Tickets.
 """
 
-from typing import TYPE_CHECKING
+from lxml.etree import _Element
 
 from crm.policy.constraints.sets import read_role, read_sets
 from crm.policy.history.bans import ban_everywhere
@@ -16,9 +16,6 @@ from crm.policy.history.fencing import request_fencing
 from crm.policy.lookup import Lookup
 from crm.policy.model import Bundle, Cause, Clone, ClusterState, Primitive, Resource, Role, Ticket
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def read_tickets(state: ClusterState, element: _Element) -> None:

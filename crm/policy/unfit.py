@@ -18,7 +18,7 @@ has lasted, the node is fenced at once, if one of them suffers and would run els
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from crm.cib.records import node_faults
 from crm.cib.records.node_faults import Fault, Kind, Phase
@@ -31,9 +31,7 @@ from crm.policy.related import related
 from crm.policy.replicas import copies, holds, records
 from crm.policy.unfit_comparison import Burden, find_drawback, is_better, sum_up
 from crm.policy.unfit_services import Service, can_move, faults_of, has_roles, needing, serves_on
-
-if TYPE_CHECKING:
-    from crm.policy.constraints.read import Constraints
+lazy from crm.policy.constraints.read import Constraints
 
 CAUSE: Final = "unfit"
 _MOVE: Final = "cli-prefer-"

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -27,10 +27,13 @@ from crm.shell import commit as committing
 from crm.shell.reading import current, shell_error
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
-
-if TYPE_CHECKING:
-    from crm.admin.editing.catalogue import Catalogue
-    from crm.forecast.review.command import Review
+lazy from crm.admin.commands.nodes import Standby
+lazy from crm.admin.commands.resources import Placement
+lazy from crm.admin.editing import move_leases
+lazy from crm.admin.editing.catalogue import Catalogue, Installed
+lazy from crm.forecast.review import outcome, preview, problems
+lazy from crm.forecast.review.command import Review
+lazy from crm.shell import migrating
 
 MAX_SHOWN: Final = 50
 """Maximum number of problems that are printed for one edit."""
@@ -74,11 +77,6 @@ def change[T](
 
 def carry_out[T](shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
     """Review a command, get the user's consent, and apply it. `change` explains the options."""
-    from crm.admin.commands.nodes import Standby
-    from crm.admin.commands.resources import Placement
-    from crm.admin.editing import move_leases
-    from crm.shell import migrating
-
     measure = not (shell.preview or shell.force)
     found = fresh_review(
         command, shell.session.target, thorough=safe or shell.preview, measure=measure, tell=shell.warn
@@ -101,8 +99,6 @@ def await_outcome(shell: Shell, found: Review, *, wait: bool = False) -> None:
     """Wait for a committed change, if `wait` or --wait asks for it. Raise ShellError if it misses the wanted state."""
     if not ((wait or shell.wait) and shell.session.live):
         return
-    from crm.forecast.review import outcome
-
     shell.settle(wait=True)
     try:
         outcome.confirm(shell.session.target, found, shell.warn)
@@ -113,15 +109,11 @@ def await_outcome(shell: Shell, found: Review, *, wait: bool = False) -> None:
 def await_edit(shell: Shell, base: etree._Element, root: etree._Element, *, wait: bool = False) -> None:
     """Do the same for the configuration `root`, which has replaced `base`."""
     if wait or shell.wait:
-        from crm.forecast.review.command import Review
-
         await_outcome(shell, Review(base, root), wait=True)
 
 
 def dry_run(shell: Shell, configuration: Configuration) -> None:
     """Print what an edit would lead to. Raise ShellError where its commit would, but ask nothing."""
-    from crm.forecast.review.command import Review
-
     _check(shell, configuration, force=shell.force)
     if shell.session.live:
         found = Review(configuration.base, configuration.root)
@@ -169,8 +161,6 @@ def tell_consequences(
     live: bool = True,
 ) -> None:
     """Get the consent to the configuration `root`, which replaces `base` (see `consent`)."""
-    from crm.forecast.review.command import Review
-
     cluster = shell.session if live else None
     found = Review(base, root, tuple(named), thorough=safe or shell.preview, cluster=cluster)
     consent(shell, found, safe=safe, live=live)
@@ -198,8 +188,6 @@ def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = Tru
 
 
 def _preview(shell: Shell, found: Review, *, live: bool) -> None:
-    from crm.forecast.review import preview
-
     if live:
         check_commit(shell.session, found.before, found.after)
     for line in preview.report(found.after, masked=not live, later=found.later, earlier=found.before):
@@ -254,8 +242,6 @@ def left_on_node(found: Review) -> str:
 
 def problems_of(shell: Shell, configuration: Configuration) -> tuple[Problem, ...]:
     """Return the problems that an edit of the shell's cluster or file adds."""
-    from crm.forecast.review import problems
-
     return problems.of_edit(configuration, shell.session.target if shell.session.live else None)
 
 
@@ -322,6 +308,4 @@ def counted(number: int, noun: str) -> str:
 
 def catalogue() -> Catalogue:
     """Return the catalogue of the agents that are installed on this node."""
-    from crm.admin.editing.catalogue import Installed
-
     return Installed()

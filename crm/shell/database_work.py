@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands import resources
@@ -13,6 +14,7 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas import databases
 from crm.admin.verbs.resources import state_in, state_of
+from crm.admin.verbs.target import Target
 from crm.policy.replicas import keepers
 from crm.policy.replicas.copies import Copies
 from crm.shell import run_workflow
@@ -20,11 +22,6 @@ from crm.shell.changes import carry_out
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Action, Report, Run, Work
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 class Dialog(run_workflow.Dialog):

@@ -4,11 +4,12 @@ import getpass
 import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.providers.table import PROVIDERS
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.target import Target
 from crm.shell import run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
@@ -17,9 +18,6 @@ from crm.workflows.fencing import planning, rented, survey, watchdogs, ways
 from crm.workflows.fencing import work as set_up
 from crm.workflows.fencing.survey import Site
 from crm.workflows.fencing.ways import Request, Way
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 COLOURS: Final = {"warning": "yellow", "ok": "green"}
 UNCHANGED: Final = "nothing was changed"

@@ -17,6 +17,7 @@ from crm.cib.ownership import Kind, overruled
 from crm.shell.changes import change, counted, lines_of
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
+lazy from crm.forecast.review import problems
 
 SECTION_WORDS: Final = frozenset(("params", "meta", "operations", "utilization", "attributes"))
 """Words that begin a section of a statement. A text that ends with one has lost the section's content."""
@@ -55,8 +56,6 @@ def put(shell: Shell, parsed: list[Parsed], mode: Mode) -> None:
     if not shell.collecting:
         shell.say(f"committed: {names}{more}")
     elif shell.pending is not None:
-        from crm.forecast.review import problems
-
         only = {item.identity for item in parsed}
         for line in lines_of(problems.of_configuration(shell.pending.root, problems.Use.STATEMENT, only=only)):
             shell.warn(line)

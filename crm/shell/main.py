@@ -18,6 +18,10 @@ from agents.common.process.output import accept_every_character
 from crm.shell.commandline.levels import ABBREVIATIONS, COMMANDS, LEVELS
 from crm.shell.error_text import exit_code
 from crm.shell.shell import Shell
+lazy from crm.shell import reading
+lazy from crm.shell.commandline.tree import run
+lazy from crm.shell.prompt import interactive
+lazy from crm.shell.status import show, text
 
 _PLAIN: Final = {
     "--cib": "cib_file",
@@ -56,14 +60,10 @@ def start(arguments: list[str]) -> int:
 
 
 def _begin(shell: Shell) -> int:
-    from crm.shell.prompt import interactive
-
     return interactive.begin(shell)
 
 
 def _command(arguments: list[str], shell: Shell) -> int:
-    from crm.shell.commandline.tree import run
-
     try:
         code = run(arguments, shell)
         if code == 0 and shell.start is not None:
@@ -93,20 +93,14 @@ def _direct(shell: Shell, words: list[str]) -> Callable[[], None] | None:
         case ["status", *rest] if rest == ["--json"] or not has_options:
             return partial(_status, shell, rest)
         case ["configure", "show", *rest] if not has_options:
-            from crm.shell import reading
-
             return partial(reading.show, shell, rest)
     return None
 
 
 def _status(shell: Shell, words: list[str]) -> None:
     if words == ["--json"] or (not words and sys.stdout.isatty()):
-        from crm.shell.status import show
-
         (show.as_json if words else show.once)(shell.session)
     else:
-        from crm.shell.status import text
-
         text.show(shell.session, words)
 
 

@@ -4,7 +4,7 @@ import math
 import sys
 import time
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs import migrations
@@ -12,10 +12,9 @@ from crm.admin.verbs.lifecycle import idle_by
 from crm.admin.verbs.resources import state_in, state_of
 from crm.policy.model import ClusterState, FailedOp, Primitive
 from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from crm.forecast.review.command import Review
-    from crm.shell.shell import Shell
+lazy from crm.forecast.review.command import Review
+lazy from crm.policy.schedule import schedule
+lazy from crm.shell.shell import Shell
 
 IN_SCRIPT_S: Final = 10
 """Time for which a script without --wait is held up. libvirt refuses a migration at its beginning."""
@@ -66,8 +65,6 @@ def _await(shell: Shell, origins: Mapping[str, str], limit_s: float) -> ClusterS
 
 def _holding(found: Review, earlier: Collection[FailedOp], now_s: int) -> list[FailedOp]:
     """Return the earlier failures that keep something in place which the command would move."""
-    from crm.policy.schedule import schedule
-
     meant = [
         each
         for each in earlier

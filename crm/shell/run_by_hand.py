@@ -1,12 +1,8 @@
 """Run an agent on this node by hand, and describe the result."""
 
-from typing import TYPE_CHECKING
-
 from agents.types import ExecStatus, OcfCode, OperationResult
 from crm.admin.verbs import run_agent
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+from crm.admin.verbs.target import Target
 
 
 def run(target: Target, resource: str, action: str, *, unmanaged: bool = False) -> tuple[bool, str]:

@@ -8,21 +8,19 @@ import sys
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
 
 from agents.common.secrecy import covered
 from crm.admin.commands.costs import Problem
 from crm.admin.editing import difference
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.commit_check import OutdatedPlanError, check_commit
+from crm.admin.verbs.target import Target
 from crm.policy import service_parts
 from crm.shell import changes, for_programs
 from crm.shell.session import Done, ShellError
+from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.shell.shell import Shell
 
 Planner = Callable[["Target", Configuration], Work]
 """Asks the nodes, and changes the configuration to what it will be. It changes nothing else."""

@@ -10,20 +10,20 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from lxml import etree
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from crm.admin.verbs.target import Cluster
+from crm.admin.verbs.target import Cluster, Target
 from crm.api import shadows
 from crm.api.client import DEFAULT_RUN_DIR, Client, acting_user, socket_path
 from crm.cib import xml
 from crm.workflows.steps import table as node_steps
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.documents import FileTarget
+lazy from crm.admin.verbs.problems import VerbError
+lazy from crm.health.status import own_network
 
 CIB_FILE: Final = "CIB_file"
 """Environment variable with the CIB file to use instead of the live CIB."""
@@ -145,8 +145,6 @@ class LiveSession:
         about: dict[str, Any] = self.call("status")
         alone = len((about.get("view") or {}).get("members") or ()) == 1 < len(about.get("nodes") or ())
         if alone and not self.remote and not about.get("restricted"):
-            from crm.health.status import own_network
-
             # The status is most needed when something does not answer.
             with suppress(ApiError):
                 about["own_network"] = own_network.look(self.call("messaging.query", name="links")["links"])
@@ -234,8 +232,6 @@ class FileSession:
     live = False
 
     def __init__(self, path: str | Path, name: str = "") -> None:
-        from crm.admin.verbs.documents import FileTarget
-
         self.read_only = False
         self.path = Path(path)
         self.name = name or self.path.stem
@@ -254,8 +250,6 @@ class FileSession:
         return str(self._ask("cib.apply", operation=operation, **parameters)["version"])
 
     def _ask(self, method: str, **parameters: Any) -> Any:
-        from crm.admin.verbs.problems import VerbError
-
         try:
             return self._client.call(method, **parameters)
         except VerbError as error:

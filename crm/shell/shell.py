@@ -11,8 +11,15 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, TextIO
 
+lazy from rich.text import Text
+
 from agents.common.ipc.errors import BAD_REQUEST, ApiError
 from crm.shell.session import Done, FileSession, LiveSession, Session, ShellError, open_session
+lazy from crm.forecast.review import preview
+lazy from crm.shell import remote_host
+lazy from crm.shell.session import WAIT_TIMEOUT_MS
+lazy from crm.shell.status.render import wrapped
+lazy from crm.shell.status.show import make_console, style_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -109,8 +116,6 @@ class Shell:
             if not self.host and os.environ.get("VIGIL_RUN_DIR"):
                 text = "VIGIL_HOST and VIGIL_RUN_DIR are both set; unset one, or choose with --host or --run-dir"
                 raise ApiError(BAD_REQUEST, text)
-            from crm.shell import remote_host
-
             self.host = hosts
             self.run_dir = remote_host.reach(hosts, self.certificate)
 
@@ -152,11 +157,6 @@ class Shell:
         if marks is None or not sys.stdout.isatty():
             self._print(text, sys.stdout)
             return
-        from rich.text import Text
-
-        from crm.shell.status.render import wrapped
-        from crm.shell.status.show import make_console, style_for
-
         line = Text(text)
         for words, style in marks.items():
             line.highlight_regex(rf"(?<![\w-])(?:{words})(?![\w-])", style)
@@ -221,8 +221,6 @@ class Shell:
 
     def show_preview(self, cib: etree._Element) -> NoReturn:
         """Print what the cluster would do with this CIB, and end the command."""
-        from crm.forecast.review import preview
-
         for line in preview.report(cib, masked=not self.session.live):
             self.say(line)
         raise Done
@@ -265,8 +263,6 @@ class Shell:
 
 def wait_idle(session: Session, timeout_ms: int = 0) -> None:
     """Wait until the cluster is idle."""
-    from crm.shell.session import WAIT_TIMEOUT_MS
-
     limit = timeout_ms or WAIT_TIMEOUT_MS
     if isinstance(session, LiveSession):
         session.call_patiently("wait", timeout_ms=limit)

@@ -8,6 +8,8 @@ import os
 import sys
 from pathlib import Path
 from typing import Final
+lazy from urllib.error import URLError
+lazy from urllib.request import urlopen
 
 from crm.cib import compressed, xml
 from crm.shell.session import ShellError
@@ -97,9 +99,6 @@ def fetch(place: str) -> str:
     """Return the text of a file or of an http(s) address. Raise ShellError if it cannot be read."""
     if not place.startswith(("http://", "https://")):
         return read(place)
-    from urllib.error import URLError
-    from urllib.request import urlopen
-
     try:
         with urlopen(place, timeout=FETCH_S) as answer:
             data = answer.read(MAX_BYTES + 1)

@@ -2,18 +2,15 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from agents.common.secrecy import shown
 from crm.admin.commands.command import ANYBODY, Command
 from crm.admin.verbs.secrecy import Secrets
+from crm.admin.verbs.target import Target
 from crm.shell.changes import change
 from crm.shell.reading import current
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,20 +2,17 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from agents.common import secret_input
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
+from crm.admin.verbs.target import Target
 from crm.shell import changes, loading, reading, run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
 from crm.workflows.wizards import plans
 from crm.workflows.wizards.recipes import Recipe
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 
 class _Dialog(run_workflow.Dialog):

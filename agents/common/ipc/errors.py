@@ -8,11 +8,10 @@ The tools that agents call inside a monitor import this module. So it uses the s
 """
 
 from collections import namedtuple
+lazy from collections.abc import Iterable, Mapping
+lazy from typing import Any, NamedTuple
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from typing import Any, NamedTuple
 
 BAD_REQUEST = "bad-request"
 """The frame, the request or its parameters are malformed."""

@@ -12,11 +12,8 @@ The quick tools import this module, like `agents.common.ipc.errors`: no heavy im
 
 import json
 import struct
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from typing import Any, Final
+lazy from collections.abc import Iterator
+lazy from typing import Any, Final
 
 MAX_REQUEST_BYTES: Final = 64 * 1024 * 1024
 """Size of the largest request that a server accepts: a whole CIB to replace."""

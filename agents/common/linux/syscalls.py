@@ -10,6 +10,7 @@ import functools
 import os
 import signal
 import sys
+lazy import struct
 
 TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
 if TYPE_CHECKING:
@@ -59,8 +60,6 @@ def schedule(pid: int, nice: int, slice_ns: int) -> None:
 
     Linux before 6.12 ignores the slice, and so does this function on other processors. Raise OSError if it is refused.
     """
-    import struct
-
     number = _SCHED_SETATTR.get(os.uname().machine)
     if number and sys.maxsize > 2**32:  # A 32-bit program has other numbers.
         values = (struct.calcsize(_SCHED_ATTR), os.SCHED_OTHER, _FLAG_RESET_ON_FORK, nice, 0, slice_ns, 0, 0)

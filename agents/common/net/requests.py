@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Final
+lazy import struct
 
 if TYPE_CHECKING:
     from http.client import HTTPResponse
@@ -56,8 +57,6 @@ def wrong_status(answer: HTTPResponse, good: Sequence[tuple[int, int]] = ()) -> 
 
 def dns_question(number: int, labels: Sequence[bytes], kind: int) -> bytes:
     """Return a recursive query for a record of the class IN (RFC 1035 4.1)."""
-    import struct
-
     name = b"".join(bytes((len(label),)) + label for label in labels) + b"\0"
     return struct.pack("!6H", number, 0x0100, 1, 0, 0, 0) + name + struct.pack("!2H", kind, 1)
 

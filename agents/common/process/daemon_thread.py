@@ -6,14 +6,14 @@ from collections.abc import Callable
 from contextlib import suppress
 
 
-async def in_loose_thread[Result, T](work: Callable[[], T]) -> T:
+async def in_loose_thread[T](work: Callable[[], T]) -> T:
     """Call a function that may never return. Unlike a thread of a pool, it does not hold up the end of the process."""
     run, result = errand(work)
     threading.Thread(target=run, daemon=True).start()
     return await result
 
 
-def errand[Result, T](work: Callable[[], T]) -> tuple[Callable[[], None], asyncio.Future[T]]:
+def errand[T](work: Callable[[], T]) -> tuple[Callable[[], None], asyncio.Future[T]]:
     """Return a function with which another thread does some work, and the future of its result."""
     loop = asyncio.get_running_loop()
     future: asyncio.Future[T] = loop.create_future()

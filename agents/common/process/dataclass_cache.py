@@ -14,12 +14,10 @@ import marshal
 import os
 import sys
 import zlib
+from collections.abc import Iterator
 from importlib.util import MAGIC_NUMBER, cache_from_source
-from typing import TYPE_CHECKING, Any, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from types import CodeType
+from types import CodeType
+from typing import Any, Final
 
 _HEAD_BYTES: Final = len(MAGIC_NUMBER) + 4
 """Length of the file's header: the version of the compiled code, and the checksum of the rest."""

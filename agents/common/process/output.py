@@ -7,12 +7,9 @@ import errno
 import io
 import os
 import sys
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Final
-
+lazy from collections.abc import Callable
+lazy from contextlib import suppress
+lazy from typing import Final
 
 _LOST: Final = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO))
 """Errors of output: the disk is full, or the terminal is gone."""
@@ -56,8 +53,6 @@ def written[T](name: str, command: Callable[[], T], code: int) -> T | int:
         if error.errno not in _LOST or error.filename is not None:
             raise
         _discard()
-        from contextlib import suppress
-
         with suppress(OSError):  # standard error may be on the same disk
             sys.stderr.write(f"{name}: the output cannot be written: {os.strerror(error.errno or 0)}\n")
         return code

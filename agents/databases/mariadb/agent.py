@@ -1,13 +1,10 @@
 """The agent's class, and its checks of a node."""
 
-from typing import TYPE_CHECKING
-
 from agents.databases.mariadb.parameters import Parameters
 from agents.keeper.actions import Actions
 from agents.sdk import NotInstalled
-
-if TYPE_CHECKING:
-    from agents.databases.mariadb.server import Server
+lazy from agents.databases.mariadb.options import Options
+lazy from agents.databases.mariadb.server import Server
 
 
 class MariaDB(Parameters, Actions):
@@ -21,13 +18,9 @@ class MariaDB(Parameters, Actions):
     python_options = ("-E", "-P")
 
     def _server(self) -> Server:
-        from agents.databases.mariadb.server import Server
-
         return Server(self)
 
     def _check_node(self) -> None:
-        from agents.databases.mariadb.options import Options
-
         Options(self.config, self.bindir).check(self.datadir)
 
     def _check_data(self) -> None:

@@ -248,7 +248,7 @@ class Donor:
         channel.send(server.position_of_backup(read(self._output)).encode())
 
 
-def _beside[Result, T](work: Callable[[], T]) -> Generator[None, None, T]:
+def _beside[T](work: Callable[[], T]) -> Generator[None, None, T]:
     """Yield while a thread does the work."""
     threads = ThreadPoolExecutor(1)
     result = threads.submit(work)

@@ -112,7 +112,7 @@ def text_of(value: Life | Pulse) -> str:
     return json.dumps(given, separators=(",", ":"))
 
 
-def parse[Value: (Life, Pulse), T: (Life, Pulse)](kind: type[T], text: str) -> T:
+def parse[T: (Life, Pulse)](kind: type[T], text: str) -> T:
     """Return the value in a text. Another text gives the defaults, which promise nothing."""
     try:
         fields = json.loads(text)

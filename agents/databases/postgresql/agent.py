@@ -1,14 +1,12 @@
 """The agent's class, and its checks of a node."""
 
 import os
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.databases.postgresql.parameters import Parameters
 from agents.keeper.actions import Actions
 from agents.sdk import NotInstalled
-
-if TYPE_CHECKING:
-    from agents.databases.postgresql.server import Server
+lazy from agents.databases.postgresql.server import Server
 
 OLDEST_VERSION: Final = 13
 """The first version that limits slots, and follows another primary without a restart."""
@@ -24,8 +22,6 @@ class PostgreSQL(Parameters, Actions):
     keeper_module = "agents.databases.postgresql.keeper"
 
     def _server(self) -> Server:
-        from agents.databases.postgresql.server import Server
-
         return Server(self)
 
     def _check_node(self) -> None:

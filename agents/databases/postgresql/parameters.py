@@ -3,6 +3,7 @@
 import re
 from functools import cached_property
 from pathlib import Path
+lazy import ipaddress  # Most actions do not need it.
 
 from agents.common.durations import milliseconds
 from agents.common.formats import postgresql_settings
@@ -121,8 +122,6 @@ class Parameters(CommonParameters):
 
     def check_values(self) -> None:
         """Raise Misconfigured for a value with which no node can start."""
-        import ipaddress  # Most actions do not need it.
-
         self.check_common("pgdata", "bindir", "config", "socket_dir", "logfile")
         if not re.fullmatch("[a-z_][a-z0-9_]{0,62}", self.replication_user) or self.replication_user == self.user:
             raise Misconfigured(

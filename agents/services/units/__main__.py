@@ -12,6 +12,7 @@ from agents.common.net import health_check
 from agents.runner.host import StepError
 from agents.services.units import address, cron_jobs, dns_query, handover, inspection
 from agents.services.units.facts import DNS_CHECK, DNS_PORT, PORT_CHECK, Address, Machine, Order
+lazy from agents.services.units.discovery import belongings  # The other steps start sooner without it.
 
 _CHANGES: Final = {
     "reserve": handover.reserve,
@@ -33,8 +34,6 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
         found = {name: inspection.with_udp(inspection.inspect(name)) for name in order.units}
         return asdict(Machine(found, address.inspect_any(order.ip) if order.ip else Address()))
     if step == "discover":
-        from agents.services.units.discovery import belongings  # The other steps start sooner without it.
-
         return {name: asdict(belongings(name, order.followed, order.foreign, order.writes)) for name in order.units}
     if step == "cron":
         return asdict(cron_jobs.CronJobs("".join(order.units)).inspect(order.cron))

@@ -7,12 +7,14 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar, Final
+lazy import ipaddress
 
 from agents.common.formats.mirror_attributes import FOLLOWS_S, MAX_LAG_S, PORT
 from agents.keeper.actions import Actions
 from agents.sdk import AgentFailure, Daemon, Misconfigured, State, parameter
 from agents.sdk.parameters import Seconds
 from agents.storage.mirror.scope import Scope
+lazy from agents.storage.mirror.cluster import Members
 
 FAREWELL_S: Final = 10
 
@@ -62,8 +64,6 @@ class Folders(Actions):
         return self.file("errors")
 
     def check_values(self) -> None:
-        import ipaddress
-
         for name in ("paths", "exclude", "reload_on"):
             self.check_words(name, [getattr(self, name)], shlex.split, "words with closed quotes")
         self.check_words("addresses", self.given_addresses.values(), ipaddress.ip_address, "words such as n1=192.0.2.1")
@@ -98,7 +98,5 @@ class Folders(Actions):
         self.check_programs()
 
     def _rest(self) -> None:
-        from agents.storage.mirror.cluster import Members
-
         with suppress(AgentFailure, OSError):
             Members(self).report_rest()

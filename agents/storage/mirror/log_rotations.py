@@ -9,16 +9,14 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, BinaryIO, Final
+from typing import BinaryIO, Final
 
 from agents.storage.mirror import kept_files, tree
 from agents.storage.mirror.kept_files import Item, Selection
+from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.scope import parent_of
 from agents.storage.mirror.trash import ASIDE, Trash
 from agents.storage.mirror.tree import Entry
-
-if TYPE_CHECKING:
-    from agents.storage.mirror.ledger import Ledger
 
 QUIET_S, REPAIR_S, GIVE_UP_S = 10.0, 120.0, 3600.0
 """The warning waits for the first time, and for the second while the spare has edits. The third ends the search."""

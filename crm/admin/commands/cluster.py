@@ -2,7 +2,9 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, ClassVar, Final, Self
+from typing import ClassVar, Final, Self
+
+from lxml.etree import _Element
 
 from crm.admin.commands.command import Author, Command, Departure, at_once
 from crm.admin.commands.forms import Form
@@ -10,15 +12,13 @@ from crm.admin.commands.goals import Goal, Want
 from crm.admin.verbs import attributes, maintenance, nodes, tickets
 from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.admin.verbs.quorum import Quorum
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs import quorum  # The status prints this command, and needs no arithmetic of votes.
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.admin.verbs.quorum import Quorum
+lazy from crm.policy import service_parts
+lazy from crm.policy.related import related
 
 _TICKET_VERBS: Final = {
     "grant": tickets.grant,
@@ -80,9 +80,6 @@ class StartAll(Command[None]):
 
     def goals(self, cib: _Element) -> Iterator[Goal]:
         """Yield a goal for each managed service. One that depends on a ticket may belong to another site."""
-        from crm.policy import service_parts
-        from crm.policy.related import related
-
         numbers, owners = related(cib), service_parts.owners(cib)
         tied = (each for tie in cib.iter("rsc_ticket") for each in (tie, *tie.iter("resource_ref")))
         waiting = {numbers.get(each.get("rsc", each.get("id", ""))) for each in tied}
@@ -161,8 +158,6 @@ class UnblockQuorum(Command["Quorum"]):
     )
 
     def run(self, target: Target, author: Author) -> Quorum:
-        from crm.admin.verbs import quorum  # The status prints this command, and needs no arithmetic of votes.
-
         return quorum.unblock(target)
 
     def assume(self, copy: DocumentTarget) -> None:

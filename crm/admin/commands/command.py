@@ -4,18 +4,15 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields
 from enum import StrEnum
-from typing import TYPE_CHECKING, ClassVar, Final, Self
+from typing import ClassVar, Final, Self
+
+lazy from lxml.etree import _Element
 
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.commands.forms import Form
-from crm.admin.verbs.target import edit
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.commands.goals import Goal
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.admin.verbs.target import Target
+from crm.admin.verbs.target import Target, edit
+lazy from crm.admin.commands.goals import Goal
+lazy from crm.admin.verbs.documents import DocumentTarget
 
 Stage = Callable[["DocumentTarget"], object]
 
@@ -123,8 +120,4 @@ class Edit[T](Command[T]):
 
 def at_once[T](target: Target, author: Author, verb: Callable[[DocumentTarget], T]) -> T:
     """Commit all that a verb does to the configuration as one transaction. The status section stays as it is."""
-    from crm.admin.verbs.documents import (
-        DocumentTarget,  # The status only prints commands, and starts faster without it.
-    )
-
     return edit(target, lambda cib: verb(DocumentTarget(cib, check=False)), author.program)

@@ -3,20 +3,17 @@
 import re
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.command import Author, Command
 from crm.admin.commands.forms import Form
 from crm.admin.verbs.constraints import moves
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.cib.records import acceptances
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True)

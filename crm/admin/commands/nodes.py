@@ -2,18 +2,17 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, ClassVar, Self
+from typing import Any, ClassVar, Self
+
+from lxml.etree import _Element
 
 from crm.admin.commands.command import Author, Command, Departure, at_once
 from crm.admin.commands.forms import Form
 from crm.admin.commands.goals import Goal, Want
 from crm.admin.verbs import nodes
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.admin.verbs.target import Target
+from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.policy import inject
 
 
 @dataclass(frozen=True)
@@ -159,8 +158,6 @@ class Fence(Command[None]):
         target.call("node.fence", **self.request)
 
     def assume(self, copy: DocumentTarget) -> None:
-        from crm.policy import inject
-
         # A device may also fence a machine that is no node.
         if self.departure and nodes.configured(copy.load(), self.named):
             inject.node_fail(copy.load(), self.node)
@@ -195,6 +192,4 @@ class ConfirmOff(Command[None]):
         target.call("node.confirm_fenced", node=self.node)
 
     def assume(self, copy: DocumentTarget) -> None:
-        from crm.policy import inject
-
         inject.node_down(copy.load(), nodes.name_of(copy, self.node))

@@ -5,7 +5,9 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field, replace
-from typing import TYPE_CHECKING, ClassVar, Final, Self
+from typing import ClassVar, Final, Self
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -17,15 +19,11 @@ from crm.admin.editing import move_leases
 from crm.admin.verbs import failures, generated_settings, lifecycle, nodes, unmanaged
 from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.resources import find, state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.policy.model import Clone
 from crm.policy.reasons.facts import BAN
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.policy import service_parts
 
 FOREVER: Final = "forever"
 """Lifetime of a move or ban that only ends when it is cleared."""
@@ -182,8 +180,6 @@ class Placement(OnResource[moves.Moved]):
 
     def _place_goal(self, cib: _Element, want: Want, *, of_primary: bool) -> Goal:
         """Return the goal for the resource and the node that the constraint names."""
-        from crm.admin.verbs.documents import DocumentTarget
-
         moved = self.constrain(DocumentTarget(deepcopy(cib), check=False), "")
         rsc = find(state_in(cib), moved.resource)
         has_primary = of_primary and isinstance(rsc, Clone) and bool(moves.active_on(rsc, promoted=True))
@@ -336,8 +332,6 @@ class Cleanup(Command[int]):
 
     def _failed_parts(self, target: Target) -> list[str]:
         """Return the parts of the named service that have failed. Their failures keep it down, too."""
-        from crm.policy import service_parts
-
         if self.resource is None or self.alone:
             return []
         cib = read(target)
@@ -345,8 +339,6 @@ class Cleanup(Command[int]):
         return [each for each in outside if failures.forget_in(deepcopy(cib), each, self.node)]
 
     def goals(self, cib: _Element) -> Iterator[Goal]:
-        from crm.policy import service_parts
-
         if self.resource and not self.refresh and self.resource in service_parts.tops(cib):
             yield Goal(Want.NOT_DOWN, self.resource)
 

@@ -2,21 +2,20 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
+
+from lxml.etree import _Element
 
 from crm.admin.commands.command import Author
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.commands.forms import Form
 from crm.admin.commands.goals import Goal, Want
 from crm.admin.commands.resources import OnResource
+from crm.admin.verbs.target import Target
 from crm.policy.replicas.records import PGSQL
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.admin.verbs.replicas.switchover import Switch
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.admin.verbs.replicas import catching_up, data_loss, databases
+lazy from crm.admin.verbs.replicas.switchover import Switch, planned, switch_over
 
 LIMIT_S: Final = 60
 """Default time for the standby to catch up."""
@@ -42,21 +41,15 @@ class Switchover(OnResource["Switch"]):
     tell: Callable[[str], object] | None = field(default=None, compare=False)
 
     def run(self, target: Target, author: Author) -> Switch:
-        from crm.admin.verbs.replicas.switchover import switch_over
-
         return switch_over(target, self.resource, self.node, self.limit_s, self.tell)
 
     def assume(self, copy: DocumentTarget) -> None:
-        from crm.admin.verbs.replicas.switchover import planned
-
         planned(copy.load(), self.resource, self.node).begin(copy)
 
     def goals(self, cib: _Element) -> Iterator[Goal]:
         yield Goal(Want.NOT_DOWN, self.resource)
 
     def own_costs(self, cib: _Element) -> Iterator[Cost]:
-        from crm.admin.verbs.replicas import catching_up, data_loss
-
         for data, nodes in catching_up.successors(cib, self.assume):
             unmeasured = (node for node in nodes if data.on(node).unmeasured)
             yield from (Cost(Kind.DATA, data_loss.of_promotion(data, node)) for node in unmeasured)
@@ -65,6 +58,4 @@ class Switchover(OnResource["Switch"]):
                 yield Cost(Kind.UNPROTECTED, f"{data.clone.id}: {locked} (crm help recipes/postgresql-debian-agents).")
 
     def live_costs(self, cib: _Element, cluster: Target) -> Iterator[Cost]:
-        from crm.admin.verbs.replicas import databases
-
         return (Cost(Kind.LONG_WRITE, text) for text in databases.long_writes(cluster, cib, self.resource))

@@ -3,21 +3,21 @@
 from abc import abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import ClassVar, Self
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.command import Author, Command
 from crm.admin.commands.forms import Form
 from crm.admin.verbs import attributes, nodes, values
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.admin.verbs.xmltext import quoted
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.editing import obsolete_options
+lazy from crm.admin.editing.configuration import Configuration, Mode
+lazy from crm.admin.editing.grammar import statements, words
+lazy from crm.admin.editing.single_values import set_value
 
 
 @dataclass(frozen=True)
@@ -131,8 +131,6 @@ class Configure[T](Command[T]):
         """Change the configuration. Raise ValueError if that is impossible."""
 
     def run(self, target: Target, author: Author) -> T:
-        from crm.admin.editing.configuration import Configuration  # The configure language takes long to load.
-
         def change(cib: _Element) -> T:
             configuration = Configuration(cib)
             try:
@@ -166,10 +164,6 @@ class SetOption(Configure[None]):
     value: str
 
     def edit(self, configuration: Configuration) -> None:
-        from crm.admin.editing import obsolete_options
-        from crm.admin.editing.configuration import Mode
-        from crm.admin.editing.grammar import statements, words
-
         parsed = statements.parse(f"property {words.attribute(self.name, self.value)}")
         configuration.apply(obsolete_options.todays(parsed, configuration.root)[0], Mode.CREATE)
 
@@ -184,8 +178,6 @@ class SetByPath(Configure[str]):
     value: str
 
     def edit(self, configuration: Configuration) -> str:
-        from crm.admin.editing.single_values import set_value
-
         return set_value(configuration, self.path, self.value)
 
 

@@ -18,6 +18,8 @@ from crm.cib.nvpairs import META, PARAMETERS
 from crm.cib.nvsets import named_pairs
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
+lazy from crm.policy.constraints.location import matches
+lazy from crm.policy.replicas import drbd_bans
 
 _ID: Final = re.compile(r"(?<![^\s,])[^\s,:]+")
 """The beginning of a word, up to a colon."""
@@ -73,8 +75,6 @@ def follow_in_rules(root: etree._Element, renamed: etree._Element, old: str) -> 
 
 def follow_in_drbd_bans(root: etree._Element, old: str, new: str) -> None:
     """Let DRBD's handler find its ban of a renamed clone. It looks for ids that end with that of the clone."""
-    from crm.policy.replicas import drbd_bans
-
     bans = (each for each in drbd_bans.constraints_in(root) if each.get("rsc") == new)
     for element in (each for ban in bans if not drbd_bans.is_doubt(ban.get("id", "")) for each in ban.iter("*")):
         if (identity := element.get("id", "")).endswith(f"-{old}"):
@@ -93,8 +93,6 @@ def _attributes(root: etree._Element, renamed: etree._Element, old: str) -> dict
 
 def left_behind(root: etree._Element, renamed: etree._Element, old: str) -> Iterator[str]:
     """Yield what may still mean a renamed resource by its old id. Only a person can tell."""
-    from crm.policy.constraints.location import matches
-
     if renamed.tag not in RESOURCE_TAGS:
         return
     settings, new = Reader(root), renamed.get("id", "")

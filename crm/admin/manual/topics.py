@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
 from typing import Final
+lazy from difflib import get_close_matches
 
 from agents.common.code_root import CODE_ROOT
 from crm.admin.manual import sections
@@ -104,7 +105,5 @@ def _section(topic: Topic, anchor: str) -> Topic:
 
 def similar(word: str) -> list[str]:
     """Return the topics that a misspelt code or name of a page may mean. Ordinary words are left to the search."""
-    from difflib import get_close_matches
-
     is_name = re.fullmatch(r"\S+[-/]\S+", word)
     return get_close_matches(word, [*entries(), *pages()], cutoff=0.9) if is_name else []

@@ -3,7 +3,9 @@
 import asyncio
 import re
 from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.runner import catalog
@@ -17,9 +19,6 @@ from crm.admin.verbs.problems import VerbError
 from crm.admin.verbs.this_node import node_paths
 from crm.cib.connections import is_remote
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 METADATA_TIMEOUT_MS: Final = 30_000
 _REQUIRED_OF_THE_FENCER: Final = re.compile(

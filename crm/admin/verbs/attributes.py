@@ -8,19 +8,15 @@ existing pair is changed in place. A new one gets the place and id that Pacemake
 Agents set promotion scores in monitors, so this module does not load lxml.
 """
 
+lazy from typing import Final
+
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.pairs import Pairs, plain_set
 from crm.admin.verbs.problems import VerbError
-from crm.admin.verbs.target import query
+from crm.admin.verbs.target import Target, query
 from crm.admin.verbs.xmltext import counted, element, elements, id_part, quoted
 from crm.api.node_names import spelled
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.admin.verbs.target import Target
 
 SET_IDS: Final = {
     "crm_config": "cib-bootstrap-options",

@@ -4,18 +4,15 @@ Only the daemon knows the user's rights and `vigil.toml`. It checks the edit on 
 longer the one that was edited, a refusal says nothing about the user's request.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.documents import DocumentTarget
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import difference, xml
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 REFUSALS: Final = frozenset(
     (

@@ -1,13 +1,11 @@
 """Asks a node for the end of the log of each container of a Compose project."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from agents.services.compose.facts import LOG_MARK
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.target import Target
 
 LINES: Final = 3
 

@@ -14,7 +14,9 @@ from copy import deepcopy
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError, ErrorItem
@@ -31,9 +33,6 @@ from crm.cib.settling import settled
 from crm.cib.upgrade_for_clients import resolved
 from crm.cib.validation import verify
 from crm.policy.settings import Settings
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 class DocumentTarget:

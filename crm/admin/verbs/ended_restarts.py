@@ -5,21 +5,17 @@ change by `crm` removes it.
 """
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.lifecycle import RESTART
 from crm.admin.verbs.xmltext import quoted
 from crm.cib.dates import parse_date
 from crm.policy.reasons.facts import BAN
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any
-
-    from lxml.etree import _Element
 
 GRACE_S: Final = 300
 """Time after the end of a ban, for a command on another node whose clock is behind."""

@@ -3,17 +3,15 @@
 Fail counts are attributes of a node that end with its restart, one for each operation.
 """
 
+from lxml.etree import _Element
+
 from crm.admin.verbs import attributes, values
 from crm.admin.verbs.nodes import name_of
 from crm.admin.verbs.problems import SEVERAL, VerbError, bad_request
+from crm.admin.verbs.target import Target
 from crm.cib.history import sorted_entries
 from crm.cib.states import state_of
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+lazy from crm.core.controller import cleanup, status  # Few commands need these, and they take long to load.
 
 
 def set_count(
@@ -58,8 +56,6 @@ def forget_in(
     The rule is that of the daemon (`crm.core.controller.cleanup`). The cluster then probes the resource, which a copy
     cannot do. So the copy keeps the results that the probe will probably confirm.
     """
-    from crm.core.controller import cleanup, status  # Few commands need these, and they take long to load.
-
     wanted = None if resource is None else cleanup.primitives_of(cib, resource, alone=alone)
     cleared = list(cleanup.clear(cib, wanted, node, operation, interval_ms, only_failed=not refresh))
     updates: list[status.Update] = []

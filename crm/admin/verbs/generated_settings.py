@@ -4,7 +4,9 @@
 """
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from crm.admin.verbs.lifecycle import resource_in
@@ -13,9 +15,6 @@ from crm.cib.nvpairs import META
 from crm.cib.records.node_faults import OPTION
 from crm.cib.settings import Reader
 from crm.policy import service_parts
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 RETRY: Final[Mapping[str, str]] = {"failure-timeout": "60s"}
 """Without this, one failed start bans a resource from its node for good. After one on each node, it stays down."""

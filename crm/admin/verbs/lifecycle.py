@@ -17,25 +17,24 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import resources, unmanaged, values
 from crm.admin.verbs.nodes import spelled_in
 from crm.admin.verbs.problems import NOT_SO, UNSAFE, VerbError, bad_request, no_resource
-from crm.admin.verbs.target import edit, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.admin.verbs.xmltext import element, quoted
 from crm.cib import nvpairs, xml
 from crm.cib.dates import show_utc
 from crm.cib.settings import Reader
 from crm.policy.reasons.facts import BAN
 from crm.policy.settings import is_planned
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs import restart_places
+lazy from crm.admin.verbs.documents import DocumentTarget
 
 TARGET_ROLE: Final = "target-role"
 _CONTRARY: Final = {"is-managed": "maintenance", "maintenance": "is-managed"}
@@ -238,8 +237,6 @@ def known_id(target: Target, resource: str) -> str:
 
 
 def _histories(target: Target) -> Iterator[_Element]:
-    from crm.admin.verbs.target import read
-
     return read(target).iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
 
 
@@ -322,8 +319,6 @@ def preferences_for_restart(
     target: Target, resource: str, node: str | None = None, lasts_s: float = BAN_S
 ) -> list[TemporaryPreference]:
     """Return what keeps a running resource, and the services that stop with it, on their nodes."""
-    from crm.admin.verbs import restart_places
-
     state = resources.state_of(target)
     owner = _restarted(target, resource)
     banned = _with_ban(state.cib, owner.id, node if owner.tag in _BANNED else None)
@@ -369,8 +364,6 @@ def check_stops_for_restart(target: Target, resource: str, node: str | None = No
 
 def _with_ban(cib: _Element, resource: str, node: str | None) -> _Element:
     """Return a copy of a CIB in which a resource is banned from a node, or from all."""
-    from crm.admin.verbs.documents import DocumentTarget
-
     banned = deepcopy(cib)
     TemporaryBan(DocumentTarget(banned, check=False), resource, node).renew()
     return banned

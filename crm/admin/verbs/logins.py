@@ -1,9 +1,6 @@
 """Make links that log the user in to the web console."""
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.target import Target
 
 
 def login_links(target: Target) -> list[str]:

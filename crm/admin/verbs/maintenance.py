@@ -1,13 +1,15 @@
 """Start and end the maintenance of the whole cluster, one resource or one node."""
 
 import time
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from crm.admin.verbs import attributes, lifecycle, nodes
 from crm.admin.verbs.problems import NOT_SO, VerbError, bad_request
 from crm.admin.verbs.resources import state_of
-from crm.admin.verbs.target import edit, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.cib import windows, xml
 from crm.cib.dates import show_utc
 from crm.cib.lenient import truthy
@@ -15,11 +17,6 @@ from crm.cib.nvpairs import META
 from crm.cib.settings import Reader
 from crm.cib.windows import Scope
 from crm.policy.settings import is_planned
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 OPTION: Final = "maintenance-mode"
 

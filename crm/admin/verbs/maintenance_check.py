@@ -6,17 +6,14 @@ check reports these resources before. It runs the monitor of each agent by hand 
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.types import ExecStatus, OcfCode, Standard
 from crm.admin.verbs import run_agent
 from crm.admin.verbs.resources import state_of
-from crm.admin.verbs.target import local_node
+from crm.admin.verbs.target import Target, local_node
 from crm.cib.records import reprobes
 from crm.policy.model import Bundle, ClusterState, Primitive, Resource
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 _ACTIVE: Final = frozenset((0, 8, 190, 191))
 _REMOTE: Final = "remote"

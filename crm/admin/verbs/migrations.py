@@ -1,15 +1,11 @@
 """Reads the progress and the failures of live migrations from the state of a cluster."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from crm.cib.history import MIGRATED
 from crm.policy.history.migration import has_stayed
-from crm.policy.model import Primitive
+from crm.policy.model import ClusterState, FailedOp, Primitive, Resource
 from crm.policy.reasons.outcomes import outcome
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, FailedOp, Resource
 
 
 def progress(rsc: Primitive) -> str:

@@ -7,27 +7,26 @@ A node can only be removed if it certainly runs nothing. This is not so while it
 not confirmed to be off.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import attributes
 from crm.admin.verbs.problems import UNSAFE, VerbError, bad_request, no_node
-from crm.admin.verbs.target import local_node, query, read
+from crm.admin.verbs.target import Target, local_node, query, read
 from crm.admin.verbs.xmltext import elements, quoted
 from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.connections import remote_nodes
 from crm.cib.settings import Reader
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.resources import state_in
+lazy from crm.admin.verbs.unmanaged import how_to_end, services_on
+lazy from crm.policy.reasons.hands_off import why_hands_off
 
 LIFETIMES: Final = ("forever", "reboot")
 
@@ -175,10 +174,6 @@ def check_left_nothing(cib: _Element, name: str) -> None:
     # A node without history has run nothing. This saves the work of reading the whole state.
     if cib.find(f"status/node_state[@uname={quoted(name)}]/lrm/lrm_resources/lrm_resource") is None:
         return
-    from crm.admin.verbs.resources import state_in
-    from crm.admin.verbs.unmanaged import how_to_end, services_on
-    from crm.policy.reasons.hands_off import why_hands_off
-
     state = state_in(cib)
     node = next((each for each in state.nodes if each.name == name), None)
     if node is None or (node.is_remote and node.online):

@@ -8,15 +8,15 @@ People rely on the `SWITCHES` before they touch a service. Such a value under a 
 command for now neither reads nor changes it, and its own value does not end with a rule.
 """
 
+lazy from typing import Final
+
 from crm.admin.verbs.problems import SEVERAL, VerbError
-from crm.admin.verbs.target import query
+from crm.admin.verbs.target import Target, query
 from crm.admin.verbs.xmltext import elements, quoted
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.target import read
+lazy from crm.cib.options import spellings  # Node attributes and utilization do not need the tables of options.
+lazy from crm.cib.windows import is_window
+lazy from crm.policy.settings import Settings, is_planned
 
 SWITCHES: Final = frozenset(("maintenance-mode", "maintenance", "is-managed", "standby"))
 
@@ -25,8 +25,6 @@ def names_of(name: str, set_tag: str) -> tuple[str, ...]:
     """Return all names of a setting, the current one first."""
     if set_tag not in ("cluster_property_set", "meta_attributes"):
         return (name,)
-    from crm.cib.options import spellings  # Node attributes and utilization do not need the tables of options.
-
     return spellings(name, set_tag)
 
 
@@ -51,9 +49,6 @@ class Pairs:
         ruled = {pair.get("id"): pair for pair in self._ruled(target)} if self._is_switch else {}
         if not ruled:
             return []
-        from crm.admin.verbs.target import read
-        from crm.policy.settings import is_planned
-
         pairs = (pair for pair in read(target).iter("nvpair") if pair.get("id") in ruled)
         return [ruled[pair.get("id")] for pair in pairs if is_planned(pair)]
 
@@ -73,10 +68,6 @@ class Pairs:
         settings = {names_of(pair.get("name", ""), self._tag) for pair in found}
         if len(settings) == len(found) and not self._ruled(target):
             return found
-        from crm.admin.verbs.target import read
-        from crm.cib.windows import is_window
-        from crm.policy.settings import Settings
-
         planned = self.planned(target)
         cib, by_id = read(target), {pair.get("id"): pair for pair in found if pair not in planned}
         pairs = (pair for pair in cib.iter("nvpair") if pair.get("id") in by_id)

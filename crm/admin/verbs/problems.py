@@ -5,13 +5,10 @@ Their codes are those of the API, or one of the codes below. The message is one 
 """
 
 import sys
+lazy from collections.abc import Iterable
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 UNREADABLE = "unreadable"
 """Code for a file that cannot be read."""

@@ -8,18 +8,16 @@ decide about changes together, and the answer comes when a change is in force.
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from crm.admin.verbs.problems import VerbError
 from crm.cib.settings import Reader
 from messaging.quorum import forecast
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from messaging.quorum.forecast import Standing
+from messaging.quorum.forecast import Standing
+lazy from crm.admin.verbs.target import Target
 
 _WITHOUT_QUORUM: Final = {
     "stop": "stops all its resources",

@@ -13,25 +13,21 @@ import contextlib
 import re
 from collections.abc import Iterator, Mapping
 from itertools import chain, count
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+from lxml.etree import _Element
 
 from agents.common.known_agents import DNS_NAME
 from agents.providers.table import FENCE_AGENT
 from crm.admin.verbs.nodes import node_in
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.admin.verbs.values import SETS
 from crm.cib import xml
 from crm.policy.model import Primitive
 from fencing import sbd
 from fencing.devices import host_list, host_map
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 LIST, MAP, CHECK, DELAY = "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "pcmk_delay_base"
 _PLUG: Final = ("port", "plug", "nodename")

@@ -29,7 +29,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from importlib.metadata import version
 
 from lxml import etree
 
@@ -42,13 +43,10 @@ from agents.runner.systemd.units import unit_name
 from crm.admin.verbs import overview
 from crm.admin.verbs.report_secrets import ReportSecrets
 from crm.admin.verbs.secrets import referred_to, value_of
-from crm.admin.verbs.target import query, read
+from crm.admin.verbs.target import Target, query, read
 from crm.api.client import DEFAULT_RUN_DIR
 from crm.cib import claims, xml
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 SECRET: Final = r"passw\w*"
 """Default pattern for further names of secrets. Members of earlier versions hide nothing else."""
@@ -236,8 +234,6 @@ def _asked(target: Target, method: str, parameters: dict[str, Any]) -> str:
 
 
 def _description(wanted: Wanted) -> str:
-    from importlib.metadata import version
-
     begin, end = (
         time.strftime("%Y-%m-%d %H:%M:%S %z", time.localtime(each)) for each in (wanted.begin_s, wanted.end_s)
     )

@@ -7,17 +7,14 @@ for that.
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.secrecy import HIDDEN, SHORTEST_INSIDE_WORDS
 from crm.admin.verbs.secrecy import Secrets, name_of, texts
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from lxml.etree import _Element
 
 _PARAMETERS: Final = ("options", "run_opts")
 """Parameters with options of `podman run` or `docker run`."""

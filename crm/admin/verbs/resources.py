@@ -3,11 +3,12 @@
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.types import ExecStatus
 from crm.admin.verbs.problems import no_node, no_resource
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.admin.verbs.times import moment
 from crm.admin.verbs.values import base_name
 from crm.api.node_names import spelled
@@ -16,11 +17,8 @@ from crm.cib.history import read_entry
 from crm.cib.settings import UTILIZATION, Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource, Role
 from crm.policy.state import effective_now, unpack
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+lazy from crm.policy import service_parts
+lazy from crm.policy.explain import explain_each
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,8 +112,6 @@ def configured(state: ClusterState, identity: str) -> _Element:
 
 def history(state: ClusterState, resource: str = "", node: str = "") -> Iterator[Record]:
     """Yield the recorded operations by node. `resource` and `node` limit them."""
-    from crm.policy import service_parts
-
     wanted = service_parts.of(state.cib, base_name(resource)) if resource else ()
     node = spelled(node, (each.name for each in state.nodes))
     for each in state.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
@@ -172,8 +168,6 @@ def itself(state: ClusterState, identity: str) -> Resource:
 
 def why(target: Target, resource: str | None = None, node: str | None = None) -> list[str]:
     """Return explanations for the named resource, else for all that are not running. Each resource has one text."""
-    from crm.policy.explain import explain_each
-
     document = read(target)
     now = effective_now(document, None, int(time.time()))[0]
     state = unpack(document, now)

@@ -1,15 +1,14 @@
 """Finds the scores that stand in for stickiness during a restart. Another node may have an old release."""
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+from lxml.etree import _Element
 
 from crm.admin.verbs.resources import find, places
 from crm.policy.model import Clone, ClusterState, Kind, Primitive, Resource
 from crm.policy.related import related
 from crm.policy.schedule import schedule
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 class Stay(NamedTuple):

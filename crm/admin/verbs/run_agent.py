@@ -11,8 +11,9 @@ cluster leaves alone, and only on the node where they run. It applies unless the
 
 import asyncio
 import os
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from agents.runner.core import Runner
@@ -21,15 +22,11 @@ from crm.admin.verbs import secrets
 from crm.admin.verbs.agents import names
 from crm.admin.verbs.problems import UNSAFE, UNSUPPORTED, VerbError, bad_request
 from crm.admin.verbs.resources import find, places, state_of
-from crm.admin.verbs.target import local_node
+from crm.admin.verbs.target import Target, local_node
 from crm.admin.verbs.this_node import node_paths
 from crm.policy.graph import FEATURE_SET
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from crm.admin.verbs.target import Target
+lazy from fencing import abilities
 
 ACTIONS: Final = ("start", "stop", "monitor", "promote", "demote", "validate-all")
 _BEGIN: Final = ("start", "promote", "demote")
@@ -113,8 +110,6 @@ def validate_agent(
 
 def validate_device(agent: AgentId, parameters: Mapping[str, str]) -> OperationResult:
     """Let a fence agent check its parameters. It demands a target, which the cluster adds only when it fences."""
-    from fencing import abilities
-
     able = abilities.from_metadata(execute(Operation(agent, "metadata", agent.type)).stdout)
     if able is not None and able.host_argument and able.plug_names.isdisjoint(parameters):
         named = parameters.get("pcmk_host_argument", "")

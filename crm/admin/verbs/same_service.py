@@ -5,15 +5,13 @@ resource counts, too: its data are real, and it may run on another node.
 """
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+
+lazy from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.types import AgentId
 from crm.cib import claims
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def resources_like(cib: _Element, agent: AgentId, parameters: Mapping[str, str]) -> list[str]:

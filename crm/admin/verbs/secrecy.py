@@ -11,15 +11,15 @@ that the resource takes parameters from: its template, its group or clone, and s
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common import secrecy
 from agents.runner.private_parameters import may_mark
 from agents.types import AgentError, AgentId
 from crm.admin.verbs.this_node import node_paths
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
+lazy from agents.runner.core import Runner
 
 _OWNERS: Final = ("primitive", "template", "group", "clone", "master", "bundle")
 _ABOUT_RESOURCES: Final = ("fail-count-", "last-failure-", "master-")
@@ -107,8 +107,6 @@ def marked_by(agent: AgentId) -> frozenset[str]:
         return frozenset()
     # Few agents have to be asked, and these imports are slow.
     import asyncio
-
-    from agents.runner.core import Runner
 
     return asyncio.run(Runner(paths).private.of(agent))
 

@@ -5,19 +5,16 @@ inserts the value. A secret is written on all members before the CIB refers to i
 does.
 """
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import values
 from crm.admin.verbs.problems import VerbError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+from crm.admin.verbs.target import Target
 
 MARK: Final = "lrm://"
 

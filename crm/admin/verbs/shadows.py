@@ -8,20 +8,17 @@ no such copy, and replaces the whole configuration.
 
 from copy import deepcopy
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError, ErrorItem
 from crm.admin.verbs.documents import DocumentTarget, FileTarget
 from crm.admin.verbs.problems import UNSAFE, UNWRITABLE, VerbError, bad_request
-from crm.admin.verbs.target import edit, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.api import shadows
 from crm.cib import difference, ownership, schema, xml
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 CLIENT: Final = "crm_shadow"
 Key = tuple[str, str, str]

@@ -12,12 +12,16 @@ applies the differences as one transaction. If others have changed the configura
 """
 
 import os
+lazy from copy import deepcopy
+lazy from functools import partial
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.problems import VerbError, bad_request, print_warning
 from crm.api import shadows
 from crm.api.client import Client, acting_user
+lazy from crm.admin.verbs.documents import FileTarget, InputTarget
+lazy from crm.cib import difference, xml
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -102,8 +106,6 @@ def open_target(timeout_s: float | None = WAIT_S) -> Target:
     path = cib_file()
     if path is None:
         return Cluster(timeout_s=timeout_s)
-    from crm.admin.verbs.documents import FileTarget, InputTarget
-
     return (InputTarget if path == "-" else FileTarget)(path, user=acting_user())
 
 
@@ -132,8 +134,6 @@ def query(target: Target, **where: str) -> str | None:
 
 def read(target: Target) -> _Element:
     """Return the whole CIB as a copy that the caller may change."""
-    from crm.cib import xml
-
     return xml.parse(target.call("cib.query")["xml"], comments=False)
 
 
@@ -143,8 +143,6 @@ def conditional_commit(apply: Callable[..., object], base: _Element, wanted: _El
     Raise ApiError (conflict) otherwise. `apply` takes the parameters of `cib.apply`. `base` must have its comments.
     `version`: that of `base`, if access control lists may have hidden it in the document.
     """
-    from crm.cib import difference, xml
-
     if steps := difference.steps(base, wanted):
         # Two parts of a cluster can reach the same version with different configurations, so both are compared.
         unchanged = {
@@ -160,11 +158,6 @@ def edit[T](target: Target, action: Callable[[_Element], T], client: str = "crm"
     The differences are one transaction. If the configuration has changed since it was read, `action` runs again on the
     new one. The CIB records `client` as the author of the change.
     """
-    from copy import deepcopy
-    from functools import partial
-
-    from crm.cib import xml
-
     for _ in range(ATTEMPTS):
         answer = target.call("cib.query")
         base = xml.parse(answer["xml"])

@@ -3,13 +3,11 @@
 A revoked ticket is only an order to stop. The other site may get the ticket when the services have really stopped.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from crm.policy.model import ClusterState
 from crm.policy.reasons.words import listed
 from crm.policy.tickets import active_without
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
 
 MAX_NAMED: Final = 6
 """Maximum number of services that a sentence names. The others are counted."""

@@ -7,19 +7,16 @@ the ticket. Revoking may trigger the `loss-policy` of constraints. So put the ti
 
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.problems import VerbError, bad_request
-from crm.admin.verbs.target import ATTEMPTS, query, read
+from crm.admin.verbs.target import ATTEMPTS, Target, query, read
 from crm.admin.verbs.xmltext import element, elements, quoted
 from crm.cib.values import TRUE
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 CLIENT: Final = "crm_ticket"
 

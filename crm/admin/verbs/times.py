@@ -4,9 +4,14 @@
 month after 31 January is the last day of February. Only intervals and timeouts count each month as 30 days.
 """
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
+lazy import re
+lazy import time
+lazy from typing import Final
+
+lazy from lxml import etree
+
+lazy from agents.common.durations import iso_seconds, milliseconds
+lazy from crm.cib.dates import LATEST, add_duration, ahead_of_utc
 
 _MAX_DIGITS: Final = 20
 """Maximum number of digits that are read of each number. A longer one exceeds every calendar."""
@@ -28,17 +33,11 @@ _CLOCKS: Final = ("%H:%M:%S", "%H:%M", "%I%p", "%I:%M%p")
 
 def moment(epoch_s: int) -> str:
     """Return a local time such as `Fri Dec 18 04:58:49 2026`."""
-    import time
-
     return time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(epoch_s))
 
 
 def amounts(duration: str) -> dict[str, int] | None:
     """Return the numbers of an ISO 8601 duration by their unit (`years`, ... `seconds`). None if it is invalid."""
-    import re
-
-    from agents.common.durations import iso_seconds
-
     if iso_seconds(duration) is None:
         return None
     found = dict.fromkeys((*_UNITS.values(), "minutes"), 0)
@@ -54,10 +53,6 @@ def shifted(start_s: int, duration: str, offset_s: int = 0, sign: int = 1) -> in
 
     `offset_s`: the UTC offset of the calendar that counts. `sign` -1: return the beginning of a duration with this end.
     """
-    from lxml import etree
-
-    from crm.cib.dates import add_duration
-
     found = amounts(duration)
     if found is None:
         return None
@@ -68,10 +63,6 @@ def shifted(start_s: int, duration: str, offset_s: int = 0, sign: int = 1) -> in
 
 def _span_ms(span: str) -> int | None:
     """Return the length of a span as people type it: `2h`, `P1D`, or several parts such as `1h30m`."""
-    import re
-
-    from agents.common.durations import milliseconds
-
     part = r"[0-9]+ *[A-Za-z]+"
     parts = re.findall(part, span) if re.fullmatch(f"(?:{part} *)+", span) else [span]
     lengths = [milliseconds(each, days=True) for each in parts]
@@ -80,8 +71,6 @@ def _span_ms(span: str) -> int | None:
 
 def after(now_s: int, span: str) -> int | None:
     """Return the end of a span such as `2h`, `1d` or `P1M` from now. None if the text is no span, or an empty one."""
-    from crm.cib.dates import LATEST, ahead_of_utc
-
     words = span.strip().upper()
     length_ms = _span_ms(words)
     if not length_ms:
@@ -98,14 +87,10 @@ def past(text: str, now_s: float) -> float | None:
     The text is a span (`10m`, `2 hours ago`), a time of day (`14:30`, `2pm`; yesterday if it is still to come), or a
     local date.
     """
-    import time
-
     words = text.strip()
     span = words.removesuffix("ago").strip().upper()
     ago_ms = None if words.isdigit() else _span_ms(span)
     if ago_ms is not None and span.startswith("P"):
-        from crm.cib.dates import ahead_of_utc
-
         begin_s = shifted(int(now_s), span, ahead_of_utc(int(now_s)), -1)
         return 0 if begin_s is None else begin_s
     if ago_ms is not None:

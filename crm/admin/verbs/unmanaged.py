@@ -5,22 +5,19 @@ makes the cluster forget a node checks what runs on there.
 """
 
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+
+from lxml.etree import _Element
 
 from crm.policy import needs
-from crm.policy.model import Primitive
+from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.reasons.facts import lineage
 from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState, Node
+lazy from crm.policy.reasons.held_up import held_up
+lazy from crm.policy.schedule import schedule
 
 
 def reason(cib: _Element, resource: str, node: str | None = None) -> str:
@@ -43,9 +40,6 @@ def holds_up(cib: _Element, resource: str) -> str:
     state = unpack(cib, int(time.time()))
     if not any(left_alone_on(node) for node in state.nodes):
         return ""
-    from crm.policy.reasons.held_up import held_up
-    from crm.policy.schedule import schedule
-
     own = {leaf.config_id for leaf in _leaves(state, resource)}
     found = held_up(schedule(cib, state.now))
     return next((str(each) for each in found if own.intersection(each.services)), "")

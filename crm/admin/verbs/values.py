@@ -12,17 +12,16 @@ Agents read and set their own utilization in monitors, so this module does not l
 """
 
 from collections import namedtuple
+lazy from typing import Final, NamedTuple
 
 from crm.admin.verbs.pairs import Pairs, plain_set
 from crm.admin.verbs.problems import VerbError, no_resource
-from crm.admin.verbs.target import query
+from crm.admin.verbs.target import Target, query
 from crm.admin.verbs.xmltext import counted, element, elements, id_part, quoted
+lazy from crm.cib import xml  # Commands in monitors do not need this slow import.
+lazy from crm.cib.options import CLONE_META, known
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final, NamedTuple
-
-    from crm.admin.verbs.target import Target
 
 TAGS: Final = ("primitive", "group", "clone", "master", "bundle", "template")
 CLONES: Final = ("clone", "master")
@@ -166,8 +165,6 @@ def put_all(
 
 def _is_for_clones(name: str) -> bool:
     """Return whether the cluster reads a meta-attribute from the clone, and not from the resource in it."""
-    from crm.cib.options import CLONE_META, known
-
     return known(CLONE_META, name) is not None
 
 
@@ -240,8 +237,6 @@ def put_property(target: Target, resource: str, name: str, value: str) -> None:
 
 def delete_property(target: Target, resource: str, name: str) -> None:
     owner = _renamable(target, resource, name)
-    from crm.cib import xml  # Commands in monitors do not need this slow import.
-
     whole = xml.parse_fragment(query(target, xpath=owner.path()) or "", comments=True)
     if name in whole.attrib:
         del whole.attrib[name]

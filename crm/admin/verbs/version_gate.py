@@ -7,13 +7,11 @@ the release is not known, the lack is not `certain`, and only worth a warning: a
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from crm.admin.verbs.problems import UNSUPPORTED, VerbError
 from crm.config import releases
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.target import Target
 
 RENEW: Final = "crm cluster renew-keepers"
 

@@ -4,19 +4,16 @@ Agents call these commands, so they do not load lxml or the CIB's own modules. T
 which expat reads (`elements`). A change is one small element (`element`). The daemon checks it like any other.
 """
 
-from crm.admin.verbs.problems import bad_request
+lazy import pyexpat
+lazy from collections.abc import Iterable
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable
+from crm.admin.verbs.problems import bad_request
 
 
 def elements(text: str | None, tag: str) -> list[dict[str, str]]:
     """Return the attributes of every element with this tag, in document order."""
     if text is None:
         return []
-    import pyexpat
-
     found: list[dict[str, str]] = []
 
     def start(name: str, attributes: dict[str, str]) -> None:

@@ -1,12 +1,11 @@
 """Defines what `crm drill` keeps in the configuration: constraints while it runs, and notes on the spares."""
 
 import re
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+lazy from lxml.etree import _Element
 
 from crm.cib.dates import parse_date
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 CONSTRAINT: Final = "cli-ban-{}-on-{}-drill"
 """Id of a constraint, with resource and node. It has the form of a ban, so `crm resource clear` removes it."""

@@ -3,12 +3,11 @@
 They are lengths of time before the failure, because the clocks of the nodes may differ. Vigil 0.5 writes none.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.types import Lapse
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _DOWN: Final = "down-time"
 _DOUBT: Final = "doubt-time"

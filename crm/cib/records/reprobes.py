@@ -6,13 +6,11 @@ history only if it is news. `crm.policy.reprobe_triggers` says when the cluster 
 Members of older versions take a look for an ordinary probe, and the two attributes for ordinary transient attributes.
 """
 
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from crm.cib.settings import Reader
+lazy from crm.cib.settings import Reader
 
 LOOK: Final = "look"
 """The meta-attribute that makes a probe a look. Its value is a `Keep`."""

@@ -6,14 +6,12 @@ milliseconds. For remote nodes, this is the member that is connected to them. Th
 attribute. Readers compare it with today's timeout, so a longer timeout ends the warning.
 """
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from lxml.etree import _Element
 
 PREFIX: Final = "slow-stop-"
 NEARLY: Final = 0.8

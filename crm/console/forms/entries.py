@@ -9,7 +9,9 @@ from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -18,16 +20,12 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.editing.edited_text import Conflict, EditConflictError, secret_fingerprint
 from crm.admin.editing.grammar.secrets import restore
 from crm.admin.verbs.secrecy import Secrets
+from crm.admin.verbs.target import Target
 from crm.cib import ownership, xml
 from crm.cib.settling import settle_edit
 from crm.console.forms import cluster, compose, constraints, guests, protecting, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
 from crm.workflows.driver.plan import Work
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,23 +1,21 @@
 """The pages of an action: its consequences before it runs, and its progress afterwards."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.commands.costs import Client, Stance, sentences
+from crm.admin.verbs.target import Target
 from crm.console.changes import Changes
 from crm.console.commands import Command
+from crm.console.jobs import Job
 from crm.console.pages import grid, lookup
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
 from crm.health.proof import Grade
 from crm.health.status.headline import Health, health, leaves, services
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.jobs import Job
-    from crm.console.live import Parts, Snapshot
-    from crm.forecast.review.plan import Step
-    from crm.health.status.model import ClusterStatus, ResourceStatus
+from crm.health.status.model import ClusterStatus, ResourceStatus
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
+lazy from crm.forecast.review.plan import Step
 
 WORDS: Final = {
     "Fence": "is fenced",

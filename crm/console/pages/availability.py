@@ -1,20 +1,17 @@
 """The page Availability: the report of `crm availability` as a chart."""
 
 from itertools import groupby
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
 from markupsafe import Markup
 
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.console.changes import Changes
 from crm.health.availability import report
 from crm.health.availability.from_events import Row, State
 from crm.health.availability.report import duration
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 DAYS: Final = {"1": "Last day", "7": "Last week", "30": "Last 30 days", "365": "Last year"}
 WIDTH: Final = 400

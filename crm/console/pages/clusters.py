@@ -3,14 +3,10 @@
 The browser asks the console of each cluster for its headline, with the login that it has there.
 """
 
-from typing import TYPE_CHECKING
-
 from aiohttp import web
 
 from crm.health.status.headline import headline
-
-if TYPE_CHECKING:
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:

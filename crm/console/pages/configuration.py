@@ -1,9 +1,11 @@
 """The page Configuration: all objects with links to their forms, the graph, and the text."""
 
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
+from lxml.etree import _Element
 from markupsafe import Markup
 
 from agents.common.ipc import errors
@@ -14,6 +16,7 @@ from crm.admin.editing.grammar.words import quote
 from crm.admin.verbs.constraints import sentences
 from crm.admin.verbs.lifecycle import is_promotable
 from crm.admin.verbs.secrecy import Secrets
+from crm.admin.verbs.target import Target
 from crm.cib import xml
 from crm.cib.ownership import OF_THE_DAEMONS
 from crm.cib.records.certificates import PREFIX
@@ -26,14 +29,8 @@ from crm.console.pages.parameters import changes
 from crm.console.rights import Rights
 from crm.console.unsent_forms import UNFINISHED
 from crm.forecast.review.dependencies import GROUP, Dependencies
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
+lazy from crm.forecast.review import drawing  # Its library for graphs takes 12 MiB.
 
 MAX_DRAWN: Final = 150
 """Maximum number of arrows in the graph. Larger graphs are not readable."""
@@ -92,8 +89,6 @@ def _graph(cib: _Element) -> Markup | None:
     arrows = sum(each.kind != GROUP for each in found.needs) + len(found.apart)
     if not 0 < arrows <= MAX_DRAWN:
         return None if arrows else Markup()
-    from crm.forecast.review import drawing  # Its library for graphs takes 12 MiB.
-
     return Markup(drawing.svg(found, only_connected=True))
 
 

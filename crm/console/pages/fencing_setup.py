@@ -4,24 +4,21 @@ import json
 import secrets
 import shlex
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from aiohttp import web
 
 from agents.providers.table import PROVIDERS
 from crm.admin.commands.costs import Kind, sentences
+from crm.admin.verbs.target import Target
 from crm.console.drafts import CLIENT
 from crm.console.forms.model import Control, Field
 from crm.console.hidden_secrets import opened_text, sealed_text
-from crm.console.web import redirect
+from crm.console.web import Console, Visitor, redirect
 from crm.workflows.driver.plan import Report
 from crm.workflows.fencing import planning, survey, watchdogs, ways, work
 from crm.workflows.fencing.survey import Site
 from crm.workflows.fencing.ways import NotPossible, Request, Way
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
 
 TITLE: Final = "Set up fencing"
 NODE: Final = "node."

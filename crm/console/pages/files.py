@@ -1,7 +1,7 @@
 """The page about the files that the mirrored folders of a service keep: the list of `crm files list`."""
 
 import shlex
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
 from markupsafe import Markup
@@ -9,10 +9,8 @@ from markupsafe import Markup
 from crm.admin.verbs.replicas import kept_files
 from crm.admin.verbs.replicas.kept_files import Selection
 from crm.admin.verbs.resources import state_of
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+from crm.admin.verbs.target import Target
+lazy from crm.console.web import Console, Visitor
 
 MAX_ROWS: Final = 200
 """Maximum number of files of each place. The page says so if there are more."""

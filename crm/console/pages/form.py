@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from aiohttp import web
 
@@ -14,9 +13,7 @@ from crm.console.forms.model import Control, Form, Row, fields_in
 from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
 from crm.console.rights import Rights
-
-if TYPE_CHECKING:
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:

@@ -4,7 +4,7 @@ import re
 import time
 from collections.abc import Iterator
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
 from markupsafe import Markup
@@ -12,14 +12,12 @@ from markupsafe import Markup
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.editing import difference
+from crm.admin.verbs.target import Target
 from crm.console import history_pages
 from crm.console.changes import Change, Changes, version
 from crm.console.event_groups import Story, tell
 from crm.console.rights import Rights
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 SPANS: Final = {"1h": 3_600_000, "1d": 86_400_000, "7d": 7 * 86_400_000, "all": 0}
 MAX_RECORDS: Final = 5000

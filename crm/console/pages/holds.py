@@ -2,18 +2,15 @@
 
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from crm.admin.verbs.lifecycle import RESTART
+from crm.admin.verbs.target import Target
 from crm.console.change_summary import CLUSTER, end_of, subject
 from crm.console.changes import Changes
 from crm.health.codes import Code
+from crm.health.status.model import ClusterStatus
 from crm.health.status.services import everything
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.live import Snapshot
-    from crm.health.status.model import ClusterStatus
+lazy from crm.console.live import Snapshot
 
 
 @dataclass(frozen=True, slots=True)

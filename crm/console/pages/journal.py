@@ -1,18 +1,16 @@
 """The page with the journal of a service's units on one node."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import Target
 from crm.config.releases import too_old
 from crm.console.pages import lookup
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 LINES: Final = 200
 

@@ -1,14 +1,17 @@
 """The page about one node: its state, its findings, its machine, its resources, and its last events."""
 
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Sequence
+from typing import Any, Final
 from urllib.parse import quote
+
+from lxml.etree import _Element
 
 from agents.common import secrecy
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import UTILIZATION, Reader
@@ -18,17 +21,10 @@ from crm.console.pages.buttons import Button, node_buttons
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
 from crm.health.row import Level
+from crm.health.status.model import ClusterStatus, NodeStatus, ResourceStatus
 from crm.health.status.outages import AWAY
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.live import Parts, Snapshot
-    from crm.health.status.model import ClusterStatus, NodeStatus, ResourceStatus
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
 
 _UNFENCED: Final = "none"
 

@@ -1,15 +1,16 @@
 """The overview page: whether the services run, and what the user should do."""
 
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.nodes import Online
 from crm.admin.commands.resources import start
 from crm.admin.verbs import quorum
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.console.assessor import Assessor, Deaths, among, is_small
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
@@ -19,20 +20,15 @@ from crm.health.finding import Finding
 from crm.health.remedy import Step
 from crm.health.row import Health
 from crm.health.status.headline import Headline
+from crm.health.status.model import ClusterStatus, Fencing
 from crm.health.status.services import FENCING, MAX_NAMED, everything, health, leaves
 from crm.health.status.services import services as all_services
 from crm.health.status.standby import AFTER_A_FAILURE
 from crm.health.status.updating import DOING
 from crm.health.status.verdict import judge
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.live import Parts, Snapshot
-    from crm.health.status.model import ClusterStatus, Fencing
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
 
 LATELY_S: Final = 12 * 3600
 """Time in seconds for which the page of a healthy cluster mentions that a node was switched off."""

@@ -2,7 +2,9 @@
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml import etree
 
 from agents.common import secrecy
 from agents.runner.metadata import PRIVATE_NAMES, SUPPLIED, AgentMetadata, Parameter
@@ -10,10 +12,6 @@ from crm.admin.verbs.secrecy import Secrets
 from crm.admin.verbs.secrets import MARK
 from crm.cib.settings import Reader
 from crm.console.forms.resources import described
-
-if TYPE_CHECKING:
-    from lxml import etree
-
 
 _UNKNOWN: Final = Parameter("")
 """Description of a parameter that is missing in the agent's metadata."""

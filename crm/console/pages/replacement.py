@@ -4,7 +4,6 @@ The cluster cannot tell a new machine from one that has restarted. So there is o
 for the new. Each step's state comes from the status.
 """
 
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from agents.common.ipc import errors
@@ -12,15 +11,12 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.commands.nodes import ConfirmOff
 from crm.admin.verbs import quorum
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.console.pages import lookup
 from crm.console.pages.buttons import Button
 from crm.console.rights import Rights
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.live import Parts, Snapshot
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
 
 
 class ReplacementPage:

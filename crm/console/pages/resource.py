@@ -2,15 +2,19 @@
 
 import re
 import time
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote
+
+from lxml import etree
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs.constraints import sentences
 from crm.admin.verbs.replicas import kept_files
 from crm.admin.verbs.resources import Record, history, state_in
+from crm.admin.verbs.target import Target
 from crm.admin.verbs.target import read as whole
 from crm.console import history_pages, plain_events
 from crm.console.assessor import Deaths
@@ -23,24 +27,16 @@ from crm.console.related_changes import Trial
 from crm.console.rights import Rights
 from crm.core.events import words
 from crm.forecast.why.answer import answer as why
+from crm.forecast.why.candidates import Proposal
 from crm.health.status.headline import Health, health, leaves
-from crm.health.status.model import State
+from crm.health.status.model import ClusterStatus, Failure, ResourceStatus, State
 from crm.health.status.outages import cause_of, failures_of
 from crm.health.status.services import pieces, services
 from crm.health.status.steps import without_cleanup
 from crm.health.status.words import once
 from crm.policy.model import ClusterState, Primitive
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from lxml import etree
-
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.live import Parts, Snapshot
-    from crm.forecast.why.candidates import Proposal
-    from crm.health.status.model import ClusterStatus, Failure, ResourceStatus
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
 
 SAID: Final = 12
 """Maximum number of events on the page."""

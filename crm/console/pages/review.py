@@ -3,13 +3,14 @@
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from aiohttp import web
+from lxml.etree import _Element
 
 from agents.common import secrecy
 from agents.common.ipc.errors import ApiError
 from crm.admin.editing.same_commands import same_commands
+from crm.admin.verbs.target import Target
 from crm.console import drafts
 from crm.console.daemon import SessionOverError
 from crm.console.drafts import Draft, Examined
@@ -19,11 +20,6 @@ from crm.console.pages.action import DISTURBING, WORDS, place
 from crm.console.pages.configuration import draft_of
 from crm.console.unsent_forms import UNFINISHED
 from crm.console.web import Console, Visitor, redirect
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

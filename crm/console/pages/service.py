@@ -1,10 +1,13 @@
 """The parts that the page of a whole service has before those of its resources."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import secrecy
 from agents.common.known_agents import Kind
+from crm.admin.verbs.target import Target
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.console import service_summary
@@ -17,14 +20,9 @@ from crm.health.status.conditions import age_text
 from crm.health.status.left_behind import Writes
 from crm.health.status.services import health, pieces
 from crm.workflows.protect.service import services as configured
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.live import Parts, Snapshot
-    from crm.console.rights import Rights
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
+lazy from crm.console.rights import Rights
 
 JOURNAL_LINES: Final = 10
 _DATA: Final = {

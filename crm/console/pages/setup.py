@@ -1,13 +1,13 @@
 """The pages that lead from an empty cluster to a protected service: the guide, fencing, and the choice of an agent."""
 
-from typing import TYPE_CHECKING
-
 from aiohttp import web
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.fence import fencing
+from crm.admin.verbs.target import Target
 from crm.console.agent_choices import offers
 from crm.console.drafts import current
 from crm.console.forms import cluster, resources
@@ -15,12 +15,7 @@ from crm.console.forms.entries import Entries
 from crm.console.pages import form, what_if
 from crm.console.rights import Rights
 from crm.forecast.review.lone_addresses import lone_addresses
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 
 async def start(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:

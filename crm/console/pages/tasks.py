@@ -5,7 +5,6 @@ Theory of operation. GET shows the plan. POST makes the plan anew, and begins on
 
 import shlex
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from aiohttp import web
 
@@ -15,15 +14,12 @@ from crm.admin.commands.command import Author
 from crm.admin.verbs.replicas import kept_files
 from crm.admin.verbs.replicas.kept_files import Selection
 from crm.admin.verbs.resources import state_of
+from crm.admin.verbs.target import Target
 from crm.console.commands import PROGRAM
 from crm.console.live import digest
-from crm.console.web import redirect
+from crm.console.web import Console, Visitor, redirect
 from crm.workflows.drill import plan, procedure
 from crm.workflows.driver.plan import Report, Run, Work
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
 
 
 async def drill(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:

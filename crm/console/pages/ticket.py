@@ -1,19 +1,15 @@
 """The page about one ticket: whether this site has it, and which resources need it."""
 
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from crm.admin.verbs.constraints import sentences
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.console.pages import grid, lookup
 from crm.console.pages.buttons import ticket_buttons
 from crm.console.rights import Rights
 from crm.health.status.headline import health
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.console.html import Html
-    from crm.console.live import Parts, Snapshot
+lazy from crm.console.html import Html
+lazy from crm.console.live import Parts, Snapshot
 
 
 class TicketPage:

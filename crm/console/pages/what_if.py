@@ -2,12 +2,14 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from aiohttp import web
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import Target
 from crm.console.drafts import Draft, changed, current
 from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
@@ -15,12 +17,7 @@ from crm.forecast.rehearsal.faults import Fault
 from crm.forecast.rehearsal.inputs import of_cluster, with_deadtime
 from crm.forecast.rehearsal.outcome import ORDER, Effect
 from crm.forecast.rehearsal.run import Rehearsal, Result, rehearse
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.console.web import Console, Visitor
+lazy from crm.console.web import Console, Visitor
 
 MAX_RESOURCES: Final = 200
 """Maximum number of primitives for a rehearsal that begins without a question. More of them take long."""

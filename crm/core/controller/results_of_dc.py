@@ -1,17 +1,15 @@
 """Results that the DC writes itself, because no agent reports them."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml import etree
 
 from crm.cib.history import TIMED_OUT, result_attributes
 from crm.core.controller import failures, properties, status
 from crm.core.controller.messages import Changes, Result
 from crm.core.controller.status import Attributes, ForgetOperation, Operation, Update
-
-if TYPE_CHECKING:
-    from lxml import etree
-
-    from crm.core.controller.transitions.graph import Action
-    from crm.core.events.causes import Causes
+from crm.core.controller.transitions.graph import Action
+from crm.core.events.causes import Causes
 
 UNKNOWN_ERROR: Final = 1
 

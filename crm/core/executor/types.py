@@ -5,12 +5,10 @@ All times are in milliseconds. `epoch` is the wall clock in seconds, and is only
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.types import AgentId, ExecStatus, Operation
-
-if TYPE_CHECKING:
-    from agents.runner.metadata import AgentMetadata
+lazy from agents.runner.metadata import AgentMetadata
 
 DEFAULT_TIMEOUT_MS: Final = 20_000
 META: Final = "CRM_meta_"

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+lazy from crm.cib.records.certificates import number_of
 
 SERVICE: Final = "vigil"
 """Name of the PAM service: /etc/pam.d/vigil, or `other` if that file does not exist."""
@@ -116,7 +117,6 @@ def _by_certificate(proof: Mapping[str, str]) -> dict[str, Any] | None:
     from cryptography.hazmat.primitives.asymmetric import ec
     from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
-    from crm.cib.records.certificates import number_of
     from crm.config.certificates import Authorities, Role, identity
     from messaging.wire import keyring
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from agents.common.process import cpu_weight
 
 
-async def in_own_thread[Result, T](work: Callable[[], T]) -> T:
+async def in_own_thread[T](work: Callable[[], T]) -> T:
     """Call a function in a new thread, and return its result. It must not change trees of the event loop.
 
     All trees that lxml parses in one thread share a table of names, which has no lock. A thread of a pool would use its

@@ -8,28 +8,24 @@ Neither does a new round if the CIB is the same, so an idle member starts no wor
 
 import asyncio
 import hashlib
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib import xml
 from crm.core.controller import spare_checks
-from crm.core.controller.effects import Execute
+from crm.core.controller.effects import Effect, Execute
 from crm.core.controller.messages import Changes
 from crm.core.controller.transitions.graph import Graph
 from crm.core.controller.types import OperationReport
 from crm.daemon.base.clock import epoch_s, now_ms
 from crm.daemon.base.tasks import Tasks
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from lxml.etree import _Element
-
-    from crm.core.controller.core import Controller
-    from crm.core.controller.effects import Effect
-    from crm.daemon.cib.replication import Replication
-    from crm.daemon.scheduler.client import PolicyClient
-    from messaging.types import View
+from messaging.types import View
+lazy from crm.core.controller.core import Controller
+lazy from crm.daemon.cib.replication import Replication
+lazy from crm.daemon.scheduler.client import PolicyClient
 
 LIST_ATTEMPTS: Final = 10
 """Attempts to get the list for an urgent check, one in each second. After them, the round finds the copy."""

@@ -29,6 +29,7 @@ from crm.api.client import Client
 from crm.api.proto import cluster_pb2 as pb
 from crm.api.server import GATEWAY_START
 from crm.daemon.gateway.service import ClusterService
+lazy from crm.config.certificates import Credentials
 
 MAX_CONNECTIONS: Final = 200
 """Maximum number of connections. Further ones are closed at once."""
@@ -121,8 +122,6 @@ class Health(health.aio.HealthServicer):  # type: ignore[name-defined,misc]
 
 
 def _parts(text: str) -> tuple[bytes, bytes, bytes]:
-    from crm.config.certificates import Credentials
-
     found = Credentials.parse(text)
     return found.key, found.certificate, found.trusted
 

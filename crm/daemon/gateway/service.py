@@ -10,7 +10,7 @@ import contextlib
 import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError, ErrorItem
@@ -19,7 +19,7 @@ from crm.admin.commands.cluster import ChangeTicket
 from crm.admin.commands.command import Author, Command, Edit
 from crm.admin.commands.costs import EVERYTHING, Client, Stance, as_items
 from crm.admin.verbs import tickets
-from crm.admin.verbs.target import Cluster
+from crm.admin.verbs.target import Cluster, Target
 from crm.api import grpc_errors
 from crm.api.aio import AsyncClient
 from crm.api.client import socket_path
@@ -31,9 +31,6 @@ from crm.daemon.gateway.users import connect, user_of
 from crm.forecast.review import outcome
 from crm.forecast.review.apply import apply, fresh_review
 from crm.health.status.read import read
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 CHUNK_BYTES: Final = 64 * 1024
 MAX_VERBS: Final = 32

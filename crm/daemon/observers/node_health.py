@@ -12,7 +12,7 @@ import logging
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lxml import etree
 
@@ -27,10 +27,8 @@ from crm.health.node_health import requirements
 from crm.health.node_health.requirements import Requirement, Requirements
 from crm.health.node_health.routes import RouteMemory
 from crm.health.node_health.tracker import EAGER_MS, Outcome, Proof, Result, Target, Tracker, Users
-
-if TYPE_CHECKING:
-    from crm.daemon.node.assembly import Node
-    from crm.daemon.observers.node_tests import NodeTests
+lazy from crm.daemon.node.assembly import Node
+lazy from crm.daemon.observers.node_tests import NodeTests
 
 STIRRED_MS: Final = 5000
 """Time for which the pulses stay quick after their last reason."""

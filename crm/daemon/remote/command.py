@@ -12,13 +12,11 @@ import signal
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.process import cpu_weight
 from agents.common.process.dataclass_cache import kept
-
-if TYPE_CHECKING:
-    from crm.config.certificates import Credentials
+lazy from crm.config.certificates import Credentials, Role
 
 CREDENTIALS: Final = Path("/etc/vigil/remote.pem")
 RUN_DIR: Final = Path("/run/vigil")
@@ -35,7 +33,6 @@ def main(argv: Sequence[str] | None = None) -> int:
         return _attend(child)
     from agents.common.process import logs
     from crm.config import credentials
-    from crm.config.certificates import Role
 
     path = arguments.credentials
     try:

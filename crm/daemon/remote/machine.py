@@ -19,26 +19,24 @@ import itertools
 import logging
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lxml import etree
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.runner.core import Runner
 from crm.cib.inventory import Inventory
 from crm.core.controller.types import OperationReport
 from crm.core.executor.statefiles import replace_file
 from crm.core.remote_link import frames
+from crm.core.remote_link.frames import Frame
 from crm.core.remote_link.silence import next_frame
 from crm.daemon.base.clock import epoch_s, now_ms
 from crm.daemon.base.tasks import Broken
 from crm.daemon.executor import containers, secret_parameters
 from crm.daemon.executor.local import ExecutorHost, LocalExecutor
-
-if TYPE_CHECKING:
-    from agents.runner.core import Runner
-    from crm.core.remote_link.channel import Stream
-    from crm.core.remote_link.frames import Frame
+lazy from crm.core.remote_link.channel import Stream
 
 PATIENCE_S: Final = 10.0
 """Time that a tool on this machine waits for a connected member."""

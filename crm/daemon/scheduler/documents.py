@@ -10,12 +10,11 @@ Reading the next version takes the histories out of the previous tree. So there 
 keeps a tree.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from crm.cib import xml
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _BEGIN: Final = b"<node_state "
 _END: Final = b"</node_state>"

@@ -15,26 +15,20 @@ tickets, placement by capacity, tags or patterns in constraints, unfencing or sh
 
 import itertools
 import re
+from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+from lxml.etree import _Element
 
 from crm.cib import xml
 from crm.cib.records import node_faults
 from crm.daemon.scheduler.documents import pieces_of
-from crm.policy.model import FenceNode, Group, NodeKind, Primitive
+from crm.policy.model import ClusterState, FenceNode, Group, NodeKind, Primitive
 from crm.policy.related import related
-from crm.policy.schedule import schedule
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
-    from crm.policy.schedule import Transition
+from crm.policy.schedule import Transition, schedule
 
 MAX_TOUCHED: Final = 8
 """Maximum number of resources with new histories. Beyond it, scheduling the whole CIB costs little more."""

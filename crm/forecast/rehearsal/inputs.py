@@ -1,8 +1,11 @@
 """Collect the data for a rehearsal. The shell, the console and the simulator all begin here."""
 
 import time
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from lxml.etree import _Element
 
 from agents.common.known_agents import FOLDERS
 from crm.admin.verbs import quorum
@@ -10,7 +13,7 @@ from crm.admin.verbs.fence.fence_reach import NO_SURVEY
 from crm.admin.verbs.fence.fence_survey import survey
 from crm.admin.verbs.replicas import replication
 from crm.admin.verbs.resources import state_in, state_of
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib.records import acceptances, node_faults
 from crm.forecast.rehearsal import assumed
 from crm.forecast.rehearsal.fault_simulation import Times, recorded
@@ -21,13 +24,6 @@ from crm.health.finding import worst_first
 from crm.health.row import Level
 from crm.health.status import conditions, unfit
 from crm.policy.replicas import folders
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 def of_cluster(target: Target, cib: _Element, *, double: bool = False, ask_devices: bool = True) -> Question:

@@ -1,15 +1,15 @@
 """Make the change of a command."""
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.commands.command import ANYBODY, Author, Command, Departure
 from crm.admin.commands.costs import EVERYTHING, Kind
 from crm.admin.verbs.documents import DocumentTarget
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.forecast.review.command import Review
+from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.replicas import catching_up
+lazy from crm.forecast.review import outcome
+lazy from crm.forecast.review.command import Review, review
 
 PATIENCE_S: Final = 30.0
 """Time for a standby to catch up before its primary's node goes. It is below the timeout of the network API."""
@@ -25,8 +25,6 @@ def apply[T](command: Command[T], cluster: Target, accepted: Collection[Kind], a
         fresh_review(command, cluster, measure=command.data_loss in refused, patience_s=0).refuse(refused)
     if not command.waits:
         return command.run(cluster, author)
-    from crm.forecast.review import outcome
-
     change = fresh_review(command, cluster, measure=False)
     result = command.run(cluster, author)
     outcome.confirm(cluster, change)
@@ -47,9 +45,6 @@ def fresh_review(
     `measure`: if it replaces a primary, the standbys are measured anew. If it takes the primary's node away, they get
     `patience_s` to catch up, and `tell` gets what they lack. Fencing waits for nothing, because its node may hang.
     """
-    from crm.admin.verbs.replicas import catching_up
-    from crm.forecast.review.command import review
-
     found = review(command, cluster, thorough=thorough)
     live = measure and not isinstance(cluster, DocumentTarget)
     if not live or command.data_loss is None or command.departure is Departure.POWER:

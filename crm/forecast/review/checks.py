@@ -13,7 +13,7 @@ import os
 import time
 from collections.abc import Collection, Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -33,11 +33,11 @@ from crm.cib.nvpairs import PARAMETERS
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
 from crm.forecast.review import lock_manager, missing_commands, self_starting
+from crm.policy import model
 from crm.policy.settings import Settings
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from crm.policy import model
+lazy from crm.forecast.review.dependencies import Dependencies
+lazy from crm.policy.schedule import schedule
 
 _DURATION_ATTRIBUTE: Final = "timeout"
 CONTAINER_S: Final = 90
@@ -53,9 +53,6 @@ def relations(root: etree._Element) -> list[ReportItem]:
     """
     if not any(True for _ in xml.elements(xml.section(root, "constraints"))):
         return []
-    from crm.forecast.review.dependencies import Dependencies
-    from crm.policy.schedule import schedule
-
     found = list(Dependencies(root).contradictions())
     if len(list(root.iter("primitive"))) <= MAX_DECIDED:
         found += [
@@ -66,8 +63,6 @@ def relations(root: etree._Element) -> list[ReportItem]:
 
 def of_engine(root: etree._Element) -> list[ReportItem]:
     """Return the problems of a valid configuration that the policy engine or the fencer would find."""
-    from crm.policy.schedule import schedule
-
     state = schedule(root, int(time.time())).state
     found = [*map(_of_engine, state.problems), *fence_devices.mistakes(root)]
     found += [replace(item, element="") for _, item in Settings(root).overridden()]  # Their messages name the owner.

@@ -19,6 +19,7 @@ from crm.cib.settings import Reader
 from crm.forecast.review.advice import Advice, some
 from crm.forecast.review.dependencies import Dependencies
 from crm.forecast.review.self_starting import own_unit
+lazy from crm.policy.hosts import Hosts
 
 _HARM: Final = {
     Kind.DATA_FOLDER: "the second one does not start, or destroys the data of the first",
@@ -107,8 +108,6 @@ def _is_shared(settings: Reader, folder: str) -> bool:
 
 def _separation(cib: etree._Element) -> Callable[[str, str], bool]:
     """Return a function that says whether constraints keep two resources from ever sharing a node."""
-    from crm.policy.hosts import Hosts
-
     found, hosts = Dependencies(cib), Hosts(cib)
     nodes = [node.get("uname", "") for node in cib.iterfind("configuration/nodes/node")]
 

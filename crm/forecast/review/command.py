@@ -10,7 +10,9 @@ from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.command import Command, Departure, Stage
@@ -22,7 +24,7 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.edit_costs import losses
 from crm.admin.verbs.nodes import spelled_in
 from crm.admin.verbs.replicas import catching_up, data_loss
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
 from crm.forecast.review import departure, left_behind, node_removal, problems, stays
@@ -32,11 +34,8 @@ from crm.forecast.review.unmonitored import MAX_NAMED
 from crm.policy import service_parts
 from crm.policy.reasons.words import listed
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.resources import state_in
+lazy from crm.health.checks.results import Results
 
 _OF_SETTINGS: Final = frozenset((Kind.TWO_WRITERS, Kind.UNRECOVERED, Kind.UNPROTECTED))
 _OF_DEPARTURE: Final = frozenset((Kind.STRANDED, Kind.FENCING, Kind.LEFT_RUNNING))
@@ -132,9 +131,6 @@ class Review:
         starts = {(each.what.partition(":")[0], each.destination) for each in moves if not each.blocked}
         if not starts or self.cluster is None:
             return ()
-        from crm.admin.verbs.resources import state_in
-        from crm.health.checks.results import Results
-
         try:
             about = self.cluster.call("status")
         except ApiError:  # A file has no checks.

@@ -6,7 +6,8 @@ unless their watchdogs reset them. Nobody waits for services to start elsewhere,
 
 from collections.abc import Collection
 from functools import partial
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.command import Command, Departure, Stage
@@ -14,12 +15,8 @@ from crm.admin.commands.costs import Cost, Kind
 from crm.admin.verbs import attributes, quorum, unmanaged
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import Target
 from crm.policy import forecast, inject
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 def assume(command: Command[object], cluster: Target, after: _Element) -> tuple[list[Cost], list[Stage]]:

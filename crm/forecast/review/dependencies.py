@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from lxml import etree
+lazy import networkx  # type: ignore[import-untyped]
 
 from crm.admin.editing.grammar.resources import RESOURCE_TAGS
 from crm.cib import xml
@@ -204,8 +205,6 @@ class Dependencies:
         needs = self._between_primitives((ORDER, GROUP))
         if not _has_loop(needs):
             return
-        import networkx  # type: ignore[import-untyped]
-
         graph = networkx.DiGraph(list(needs))
         for component in networkx.strongly_connected_components(graph):
             if len(component) < 2:
@@ -225,8 +224,6 @@ class Dependencies:
         """Yield the pairs of resources that constraints keep together, although another constraint keeps them apart."""
         if not self.apart:
             return
-        import networkx
-
         needs = self._between_primitives((PLACE, GROUP))
         graph = networkx.Graph(list(needs))
         for apart in self.apart:

@@ -1,12 +1,10 @@
 """Find an edit that removes all resources, because it is usually a failed export that has left an empty file."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.editing.grammar import show
 from crm.admin.editing.grammar.resources import RESOURCE_TAGS
-
-if TYPE_CHECKING:
-    from crm.admin.editing.configuration import Configuration
+lazy from crm.admin.editing.configuration import Configuration
 
 _MAX_NAMED: Final = 5
 

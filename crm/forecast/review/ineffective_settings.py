@@ -20,6 +20,7 @@ from crm.cib.connections import containers
 from crm.cib.options import CLONE_META, CLUSTER_PROPERTIES, OPERATION_META, RESOURCE_META, known
 from crm.cib.report import ReportItem, Severity
 from crm.forecast.review.values import values
+lazy from crm.policy.values import parse_count
 
 _OPTIONS: Final = {
     "crm_config/cluster_property_set": (CLUSTER_PROPERTIES,),
@@ -115,7 +116,6 @@ def _too_many_instances(root: etree._Element) -> Iterator[ReportItem]:
         if meta.get("clone-max", "").isdecimal() and len(meta["clone-max"]) > 2:
             # The limit never has less than three digits. So most configurations do not need the policy engine here.
             from crm.policy.resources.clone import most_instances
-            from crm.policy.values import parse_count
 
             wanted = parse_count(meta["clone-max"], 1)
             most = most_instances(nodes, parse_count(meta.get("clone-node-max"), 1), wanted)

@@ -1,17 +1,16 @@
 """Names the written data that a planned move would leave on the present node."""
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import Target
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.forecast.review.plan import Step
+lazy from crm.forecast.review.plan import Step
+lazy from crm.health.status import left_behind
 
 MAX_NAMED: Final = 6
 
@@ -22,8 +21,6 @@ def of_steps(cib: _Element, steps: Iterable[Step], cluster: Target, *, fresh: bo
     origins = {each.what: each.origin for each in moves}
     if not origins:
         return
-    from crm.health.status import left_behind
-
     state = state_in(cib)
     if not (units := left_behind.units_among(state, origins)):
         return

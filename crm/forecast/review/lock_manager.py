@@ -10,6 +10,7 @@ from agents.common.known_agents import Kind
 from crm.cib import claims, xml
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
+lazy from crm.admin.verbs.fence.fencing import on_corosync
 
 SHARED_FILESYSTEMS: Final = frozenset(("gfs", "gfs2", "ocfs2"))
 SHARED_VOLUMES: Final = frozenset(("lvmlockd", "clvmd"))
@@ -37,8 +38,6 @@ def without_corosync(root: etree._Element, only: Collection[str] | None = None) 
     found = [primitive for primitive, _ in users(root) if only is None or primitive.get("id") in only]
     if not found:
         return
-    from crm.admin.verbs.fence.fencing import on_corosync
-
     message = (
         "DLM needs corosync, and this cluster uses Vigil's own messaging; "
         'set up corosync, and set messaging = "corosync" in vigil.toml'

@@ -10,7 +10,9 @@ The cluster is asked only if a feature of `crm.config.releases` is concerned, an
 import re
 from collections.abc import Callable, Iterator
 from functools import cached_property
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+from lxml.etree import _Element
 
 from crm.cib import xml
 from crm.cib.nvpairs import META
@@ -18,11 +20,7 @@ from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
 from crm.config import releases
 from crm.policy.hosts import Hosts
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.version_gate import VersionGate
+lazy from crm.admin.verbs.version_gate import VersionGate
 
 
 class _Use(NamedTuple):

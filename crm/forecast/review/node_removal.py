@@ -7,7 +7,9 @@ dies with the node's power, and starts nowhere else.
 import time
 from collections.abc import Collection
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml import etree
 
 from crm.admin.verbs import nodes, unmanaged
 from crm.admin.verbs.documents import DocumentTarget
@@ -17,10 +19,6 @@ from crm.admin.verbs.resources import state_in
 from crm.forecast.review import plan, unmonitored
 from crm.forecast.review.unmonitored import MAX_NAMED
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from lxml import etree
-
 
 ESCALATION: Final = "The shutdown waits for that until shutdown-escalation, and the node then counts as lost."
 

@@ -13,7 +13,9 @@ from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import takewhile
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.ipc.errors import ApiError
@@ -23,7 +25,7 @@ from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, find_node, state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Health
@@ -36,12 +38,7 @@ from crm.health.status.services import MAX_NAMED, essentials, first_down, health
 from crm.policy.model import Bundle, Clone, ClusterState, FailedOp, Kind, Primitive, Resource, Role
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.forecast.review.command import Review
+lazy from crm.forecast.review.command import Review
 
 AGENTS_S: Final = 60.0
 """Time for agents to elect a primary or to set an attribute, after the cluster has become idle."""

@@ -16,7 +16,7 @@ after it.
 import time
 from collections.abc import Iterator
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -30,12 +30,9 @@ from crm.forecast.review.data_risks import risks
 from crm.forecast.review.dependencies import ORDER, Dependencies
 from crm.forecast.review.lone_addresses import lone_addresses
 from crm.policy.explain import Explanation
-from crm.policy.model import Clone
+from crm.policy.model import Clone, ClusterState
 from crm.policy.reasons.facts import depends_on_circumstances
 from crm.policy.state import unpack
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
 
 MAX_RESOURCES: Final = 500
 """Maximum number of resources. In larger clusters it takes too long to find resources without a node."""

@@ -20,6 +20,22 @@ from crm.admin.commands.costs import Kind, Problem
 from crm.cib import xml
 from crm.cib.report import ReportItem, Severity
 from crm.cib.validation import verify
+lazy from agents.common.known_agents import Replication
+lazy from crm.admin.editing.catalogue import Installed
+lazy from crm.admin.editing.named_resources import dangling
+lazy from crm.admin.verbs import quorum, secrets, version_gate
+lazy from crm.admin.verbs.fence import fencing
+lazy from crm.cib import claims
+lazy from crm.cib.settings import Reader
+lazy from crm.cib.settling import changed_pairs
+lazy from crm.forecast.review import address_lists, checks, data_risks, pitfalls
+lazy from crm.forecast.review.address_lists import lost_signs
+lazy from crm.forecast.review.empty_configuration import emptied
+lazy from crm.forecast.review.ineffective_settings import overlooked
+lazy from crm.forecast.review.mixed_versions import unknown_features
+lazy from crm.forecast.review.volumes import separations
+lazy from crm.policy.replicas.roles import unknown_nodes
+lazy from crm.policy.settings import Settings
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -60,8 +76,6 @@ class Scope:
 
     @cached_property
     def catalogue(self) -> Catalogue:
-        from crm.admin.editing.catalogue import Installed
-
         return Installed()
 
 
@@ -120,8 +134,6 @@ def _advised(found: Iterable[Advice]) -> Iterator[Problem]:
 
 
 def _emptied(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review.empty_configuration import emptied
-
     if scope.edit and root is scope.edit.root and not scope.edit.erased and (gone := emptied(scope.edit)):
         # The network API sends the message after the change. The other clients refuse with the text.
         refusal = f"this would remove {gone}; nothing was changed. If that is wanted: crm configure erase"
@@ -129,8 +141,6 @@ def _emptied(root: _Element, scope: Scope) -> Iterator[Problem]:
 
 
 def _volumes(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review.volumes import separations
-
     return _reported(separations(scope.edit.base, root) if scope.edit else ())
 
 
@@ -139,51 +149,33 @@ def _grammar(root: _Element, scope: Scope) -> Iterator[Problem]:
 
 
 def _engine(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review import checks
-
     return _reported(checks.of_engine(root) if root.tag == "cib" else ())
 
 
 def _overlooked(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review.ineffective_settings import overlooked
-
     return _reported(overlooked(root))
 
 
 def _relations(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review import checks
-
     concerned = scope.edit is None or {"resources", "constraints"} & set(scope.edit.changed_sections())
     return _reported(checks.relations(root) if concerned else ())
 
 
 def _overridden(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.policy.settings import Settings
-
     return _reported(item for _, item in Settings(root).overridden())
 
 
 def _agents(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review import address_lists, checks
-
     yield from _reported(checks.check_agents(root, scope.catalogue, scope.only))
     yield from _reported(address_lists.wrong_words(root, scope.only))
 
 
 def _named_resources(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.admin.editing.named_resources import dangling
-    from crm.forecast.review.address_lists import lost_signs
-
     return _reported((*dangling(root), *lost_signs(root)))
 
 
 def _roles(root: _Element, scope: Scope) -> Iterator[Problem]:
     """Yield the names in the parameters of a database that are no nodes. A node that an edit removes still counts."""
-    from agents.common.known_agents import Replication
-    from crm.cib import claims
-    from crm.cib.settings import Reader
-    from crm.policy.replicas.roles import unknown_nodes
-
     documents = (root, scope.edit.base) if scope.edit else (root,)
     nodes = {node.get("uname", "") for each in documents for node in each.iterfind("configuration/nodes/node")}
     settings = Reader(root)
@@ -198,27 +190,18 @@ def _versions(root: _Element, scope: Scope) -> Iterator[Problem]:
     """Yield what a node's release does not know. This check compares an edit with its base by itself."""
     if (cluster := scope.cluster) is None or (scope.edit and root is scope.edit.base):
         return
-    from crm.admin.verbs import version_gate
-    from crm.forecast.review.mixed_versions import unknown_features
-
     yield from _reported(
         unknown_features(root, scope.edit.base if scope.edit else None, lambda: version_gate.ask(cluster))
     )
 
 
 def _without_effect(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.cib.settling import changed_pairs
-    from crm.policy.settings import Settings
-
     items = Settings(root).without_effect(changed_pairs(scope.edit.base, root)) if scope.edit else ()
     return (replace(each, kind=Kind.NO_EFFECT) for each in _reported(items))
 
 
 def _traps(root: _Element, scope: Scope) -> Iterator[Problem]:
     """Yield the settings with unexpected effects, and all risks."""
-    from crm.admin.verbs import quorum
-    from crm.forecast.review import pitfalls
-
     tie_breaker = False
     if scope.cluster is not None:
         tie_breaker = bool(quorum.standing(quorum.messaging(scope.cluster, "quorum"))[0].rules.tie_breaker)
@@ -226,22 +209,16 @@ def _traps(root: _Element, scope: Scope) -> Iterator[Problem]:
 
 
 def _fencing(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review import data_risks
-
     return _advised(data_risks.fencing_risks(root))
 
 
 def _risks(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.forecast.review import data_risks
-
     return _advised(data_risks.risks(root))
 
 
 def _duels(root: _Element, scope: Scope) -> Iterator[Problem]:
     if scope.cluster is None or (scope.edit and _of_fencing(scope.edit.base) == _of_fencing(scope.edit.root)):
         return
-    from crm.admin.verbs.fence import fencing
-
     with suppress(ApiError):  # A user may change devices without the right to see the votes.
         for text in fencing.duels(scope.cluster, root):
             yield Problem.of(Kind.RISK, "fencing-duel", "cluster", text)
@@ -254,8 +231,6 @@ def _of_fencing(cib: _Element) -> list[bytes]:
 
 
 def _secrets(root: _Element, scope: Scope) -> Iterator[Problem]:
-    from crm.admin.verbs import secrets
-
     wanted = [each for each in secrets.referred_to(root) if scope.only is None or each[0] in scope.only]
     for text in secrets.lacking(scope.cluster, wanted) if scope.cluster is not None else ():
         yield Problem.of(Kind.RISK, "lacking-secret", "", text)

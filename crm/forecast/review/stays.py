@@ -5,7 +5,8 @@ refuses a command. So there is none while anything that is connected with the se
 """
 
 import time
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.constraints import moves
@@ -15,11 +16,7 @@ from crm.policy.model import Bundle, Node, Resource
 from crm.policy.related import related
 from crm.policy.replicas import drbd_bans
 from crm.policy.schedule import schedule
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.commands.goals import Goal
+lazy from crm.admin.commands.goals import Goal
 
 
 def why(after: _Element, goal: Goal) -> str:

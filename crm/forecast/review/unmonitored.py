@@ -5,15 +5,13 @@ ends. It dies if its guest stops, restarts, or moves without a live migration.
 """
 
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs import unmanaged
 from crm.policy.history.fencing import container_of
+from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, Node, Primitive
 
 MAX_NAMED: Final = 8
 """Maximum number of services that a sentence names. The others are counted."""

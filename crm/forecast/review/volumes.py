@@ -4,15 +4,14 @@ Only `crm protect` and `crm unprotect` move data. After any other edit, they are
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common import known_agents
 from crm.cib import claims
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 CODE: Final = "data-left-behind"
 

@@ -10,12 +10,13 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lxml.etree import _Element
 
 from crm.admin.commands.cluster import ChangeTicket, UnblockQuorum
 from crm.admin.commands.resources import Cleanup
+from crm.admin.verbs.target import Target
 from crm.admin.verbs.unmanaged import how_to_end
 from crm.cib.settings import Reader
 from crm.forecast.why import needs
@@ -43,10 +44,6 @@ from crm.policy.reasons.words import listed
 from crm.policy.related import related
 from crm.policy.replicas import copies, keepers, records
 from crm.policy.resources.meta import is_promotable
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-
 
 A_TICKET: Final = Step(
     "A ticket is the permission to run a service at this site. If another site holds it, the service runs there."

@@ -2,16 +2,14 @@
 
 import time
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.cib import xml
 from crm.core.events.given_reasons import reason_in
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.target import Target
 
 MAX_VERSIONS: Final = 50
 LOOK_S: Final = 1.0

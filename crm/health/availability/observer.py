@@ -7,7 +7,9 @@ be lost.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.formats.replication_record import CONDITION, Condition
 from crm.cib.history import NOT_RUNNING, HistoryEntry, is_plain_probe, rc_of, sorted_entries
@@ -25,9 +27,6 @@ from crm.policy import service_parts
 from crm.policy.history import stalls
 from crm.policy.related import related
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 SILENT_DEADTIMES: Final = 3
 """A missed heartbeat belongs to the loss of a node if that follows within so many times `deadtime`."""

@@ -10,13 +10,16 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import target as targets
 from crm.admin.verbs.overview.words import duration as crm_mon_duration
 from crm.admin.verbs.problems import VerbError, bad_request
+from crm.admin.verbs.target import Target
 from crm.cib.inventory import Inventory
 from crm.cib.settings import Reader
 from crm.core.events import every_event, files
@@ -27,11 +30,6 @@ from crm.health.availability.record import Piece
 from crm.health.availability.service_spans import joined
 from crm.health.availability.services import is_part
 from crm.policy import service_parts
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 MAX_RECORDS: Final = 500_000
 """Maximum number of records from event files in one report."""

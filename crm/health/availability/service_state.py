@@ -7,7 +7,9 @@ have. `ServiceState` remembers the instances that may serve. So a result costs t
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+from lxml.etree import _Element
 
 from crm.cib.history import pending_entries
 from crm.cib.states import State, last_known_state
@@ -17,9 +19,6 @@ from crm.health.availability.record import Evidence
 from crm.health.availability.recorder import Loss, Onset, Sighting
 from crm.health.availability.services import Services
 from crm.policy.history.stalls import Stall
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 class Ending(NamedTuple):

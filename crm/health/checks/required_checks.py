@@ -8,7 +8,9 @@ import ipaddress
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+from lxml.etree import _Element
 
 from agents.checks.check import Check, Topic
 from agents.common import known_agents
@@ -23,9 +25,6 @@ from crm.cib.options import CHECK_TIMEOUTS, SETTINGS_TEST
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY
 from crm.policy.values import parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _DATABASES: Final = (known_agents.POSTGRESQL, known_agents.MARIADB, known_agents.REDIS)
 _GUESTS: Final = {known_agents.MACHINE.type: Topic.MACHINE, known_agents.CONTAINER.type: Topic.CONTAINER}

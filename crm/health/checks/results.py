@@ -7,7 +7,7 @@ resource. Facts that must be equal are compared here, among the results that cou
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.checks import node_comparison
 from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
@@ -18,10 +18,8 @@ from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy import service_parts
 from crm.policy.model import INFINITY, ClusterState, Primitive
-
-if TYPE_CHECKING:
-    from crm.policy.constraints.read import Constraints
-    from crm.policy.hosts import Hosts
+lazy from crm.policy.constraints.read import Constraints, read_constraints
+lazy from crm.policy.hosts import Hosts
 
 _PREVENT_A_START: Final = frozenset(
     (
@@ -232,14 +230,10 @@ class Results:
 
     @cached_property
     def _constraints(self) -> Constraints:
-        from crm.policy.constraints.read import read_constraints
-
         return read_constraints(self._state)
 
     @cached_property
     def _hosts(self) -> Hosts:
-        from crm.policy.hosts import Hosts  # Most statuses do not need the constraints.
-
         return Hosts(self._state.cib)
 
     @cached_property

@@ -9,7 +9,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.formats import address_list
@@ -19,9 +21,6 @@ from crm.cib.records.node_faults import OPTION, Kind
 from crm.cib.settings import Reader
 from crm.policy import service_parts
 from crm.policy.related import related
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _DEFAULTS: Final = {"default": ("0.0.0.0/0", "::/0")}
 

@@ -7,13 +7,11 @@ because of them.
 import pwd
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.checks.problem import Cause
 from agents.common.foreign_text import command_line
-
-if TYPE_CHECKING:
-    from crm.config import Config
+lazy from crm.config import Config
 
 SECRETS: Final = Path("/var/lib/pacemaker/lrm/secrets")
 _OTHERS_READ: Final = 0o004

@@ -6,7 +6,7 @@
 import json
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.checks.check import Check, Result, Topic, stamps
 from agents.checks.problem import Cause, HostProblem, Unmet
@@ -15,15 +15,12 @@ from agents.storage.drbd import host as volumes
 from agents.storage.drbd.facts import HOME as VOLUMES
 from crm.admin.verbs import calling_programs, secrets
 from crm.admin.verbs.fence import fencing
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.admin.verbs.this_node import node_paths
 from crm.api.client import Client, socket_path
 from crm.cib import claims, xml
 from crm.cib.settings import Reader
 from crm.health.self_check import drbd_handlers, poison_watcher, processes, usable
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 _WATCHED: Final = (VOLUMES, "/etc/drbd.d", "/etc/hosts", "/etc/systemd/system/multi-user.target.wants")
 _IN_THE_STATUS: Final = frozenset(("disabled", "no-devices", "not-running"))

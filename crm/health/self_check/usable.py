@@ -11,16 +11,19 @@ import threading
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.checks.problem import Cause
 from crm import config as configuration
+from crm.config import Config
 from crm.health.self_check import file_rights
 from messaging.errors import SetupError
 from messaging.wire import keyring
-
-if TYPE_CHECKING:
-    from crm.config import Config
+lazy from crm.config import hosts
+lazy from messaging.arbiter import certificates
+lazy from messaging.tiebreak import qdisk
+lazy from messaging.tiebreak.arbiter import client_context
+lazy from messaging.watchdog import device
 
 LEAST_BYTES: Final = 1 << 16
 """Space in bytes that the daemons need for the first files after their start."""
@@ -101,17 +104,11 @@ def _of_log(config: Config) -> Iterator[str]:
 
 def _of_messaging(config: Config) -> Iterator[str]:
     """Yield the problems of the names and devices that messaging needs at its start."""
-    from crm.config import hosts
-
     yield from (Cause(each, "/etc/hosts") for each in hosts.unknown(config))
     if config.watchdog.device:
-        from messaging.watchdog import device
-
         yield from _refusal(partial(device.check_present, config.watchdog.device), config.watchdog.device)
     disk = config.quorum.tie_breaker
     if disk.type == "qdisk":
-        from messaging.tiebreak import qdisk
-
         # A disk that hangs keeps no node from starting, and must not hold up this command.
         found: list[str] = []
         check = partial(qdisk.check_ours, disk.device, config.cluster_name, disk.label)
@@ -132,9 +129,6 @@ def _refusal(check: Callable[[], object], item: object) -> list[str]:
 
 def _of_arbiter(config: Config) -> list[str]:
     """Return the problems of the arbiter's certificate: it must be usable, and belong to this cluster."""
-    from messaging.arbiter import certificates
-    from messaging.tiebreak.arbiter import client_context
-
     path = config.quorum.tie_breaker.certificate
     if not path:
         return []

@@ -6,7 +6,7 @@ that is under way is no finding, because its timeout ends it. The engine is aske
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs.unmanaged import left_alone_on
@@ -21,9 +21,10 @@ from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.reasons.facts import clock, last_words
 from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.values import parse_integer
-
-if TYPE_CHECKING:
-    from crm.policy.schedule import Transition
+lazy from crm.policy.explain import Explanation
+lazy from crm.policy.reasons import shutdowns
+lazy from crm.policy.reasons.held_up import held_up
+lazy from crm.policy.schedule import Transition, schedule
 
 SILENCE_S: Final = 90
 """Time without any operation after which a shutdown counts as stuck. An election and a fencing take less."""
@@ -41,8 +42,6 @@ def read(state: ClusterState, about: Mapping[str, Any], fencings: Sequence[Findi
     ]
     if not emptied:
         return
-    from crm.policy.schedule import schedule
-
     transition = schedule(state.cib, state.now, masked=False)
     for node in emptied:
         causes = _holders(transition, node)
@@ -59,16 +58,12 @@ def _leaves(node: Node) -> bool:
 
 
 def _holders(transition: Transition, node: Node) -> list[_Cause]:
-    from crm.policy.reasons.held_up import held_up
-
     text = "Let the cluster manage it again, or stop it by hand and type"
     found = (each for each in held_up(transition) if each.node == node.name)
     return [(str(each), Step(text, Cleanup(each.holder, refresh=True))) for each in found]
 
 
 def _in_plan(transition: Transition, leaving: Node, fencings: Sequence[Finding]) -> list[_Cause]:
-    from crm.policy.reasons import shutdowns
-
     node = transition.state.nodes[leaving.index]
     if stuck := shutdowns.unstoppable(transition, node):
         return [_unstoppable(transition.state, stuck[0], node)]
@@ -77,8 +72,6 @@ def _in_plan(transition: Transition, leaving: Node, fencings: Sequence[Finding])
 
 
 def _unstoppable(state: ClusterState, rsc: Primitive, node: Node) -> _Cause:
-    from crm.policy.explain import Explanation
-
     if rsc.blocked:
         text, words = why_hands_off(state, rsc, rsc.config_id, with_command=False), last_words(state, rsc, node)
         remedy = Step("Stop it by hand, and type", Cleanup(rsc.config_id, refresh=not rsc.failed))

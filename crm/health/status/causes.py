@@ -8,7 +8,9 @@ out.
 
 from collections.abc import Collection, Iterator, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+from lxml.etree import _Element
 
 from crm.health.row import Health
 from crm.health.status.model import Cause
@@ -18,9 +20,6 @@ from crm.policy import forecast, inject
 from crm.policy.affected_resources import AffectedResources
 from crm.policy.model import ClusterState, NodeKind, Primitive, Resource
 from crm.policy.simulate import StatusSection
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 MAX_TRIED: Final = 1000
 """Maximum number of resources in all forecasts of one status together. Each forecast decides about three times."""

@@ -2,16 +2,14 @@
 
 import time
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from crm.core.events.given_reasons import SHOWN_S as SHOWN_S
 from crm.core.events.given_reasons import reason_in as reason_in
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Level
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
+lazy from crm.policy.model import ClusterState
 
 
 def given_reason(state: ClusterState) -> list[Finding]:

@@ -7,20 +7,18 @@ person declares a place dispensable.
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.checks.check import Topic
 from agents.checks.problem import Unmet
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from crm.admin.verbs.target import Target
 from crm.cib.records import acceptances
 from crm.cib.settings import Reader
 from crm.health.checks.results import Found, Results
 from crm.health.status import conditions
 from crm.policy.model import ClusterState, Primitive
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 ENOUGH_S: Final = 300
 """An observation counts after this time, or after one round of the checks if that is shorter."""

@@ -10,6 +10,7 @@ from crm.policy.model import Clone, ClusterState, Node, Resource, Role
 from crm.policy.reasons.words import listed
 from crm.policy.replicas import copies, elections, records
 from crm.policy.values import add_scores, parse_score
+lazy from crm.policy.constraints.read import read_constraints  # Most statuses do not need the constraints.
 
 
 def read(state: ClusterState, explained: Collection[str]) -> Iterator[Finding]:
@@ -55,8 +56,6 @@ def _score(state: ClusterState, clone: Clone, instance: Resource, node: Node) ->
     given = [parse_score(text) or 0 for text in texts if text is not None]
     score = sum(given) if given else -1
     if score < 0:
-        from crm.policy.constraints.read import read_constraints  # Most statuses do not need the constraints.
-
         for each in read_constraints(state).locations.records:
             if each.role is Role.PROMOTED and each.resource in (clone, instance):
                 score = add_scores(score, each.scores.get(node, 0))

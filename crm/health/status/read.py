@@ -37,6 +37,7 @@ from crm.policy.reasons.facts import without_stamps
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.state import unpack
 from crm.policy.values import parse_score, show_score
+lazy from crm.health.status import causes  # It loads the whole policy engine.
 
 
 def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> ClusterStatus:
@@ -112,8 +113,6 @@ def _causes(state: ClusterState, tree: Resources, down: Sequence[str]) -> tuple[
 def _tried_causes(state: ClusterState, tree: Resources, down: Sequence[str]) -> tuple[Cause, ...]:
     if (not state.failed_ops and all(node.online for node in state.nodes)) or tree.deciding is None:
         return ()
-    from crm.health.status import causes  # It loads the whole policy engine.
-
     return tuple(causes.of(unpack(tree.deciding, state.now, masked=False), down))
 
 

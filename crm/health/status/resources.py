@@ -2,7 +2,9 @@
 
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.admin.commands.nodes import Ready
 from crm.admin.commands.resources import Cleanup
@@ -41,11 +43,9 @@ from crm.policy.reasons.outcomes import outcome
 from crm.policy.replicas import copies, keepers, records
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.explain import Explanation
+lazy from crm.policy.affected_resources import AffectedResources
+lazy from crm.policy.excerpt import of_resources
+lazy from crm.policy.explain import Explanation
 
 _PENDING: Final = {
     "start": State.STARTING,
@@ -105,9 +105,6 @@ class Resources:
     @cached_property
     def deciding(self) -> _Element | None:
         """A copy of the CIB with only what decides about the services that are down; None if that is too much."""
-        from crm.policy.affected_resources import AffectedResources
-        from crm.policy.excerpt import of_resources
-
         state = self._state
         down = [each.id for each in Resources(state, complete=False).read() if health(each) is Health.DOWN]
         if not down or len(down) > MAX_EXPLAINED:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from crm.admin.commands.nodes import Online
 from crm.cib.records import updates
@@ -12,9 +12,7 @@ from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import InUpdate, Level
 from crm.health.status.model import ClusterStatus
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
+from crm.policy.model import ClusterState
 
 SILENT_S: Final = 30
 """Time without a heartbeat of the command after which the status calls its update stopped."""

@@ -9,12 +9,10 @@ Flags and relation bits are plain ints, because propagation tests millions of th
 is in the order of creation. Where the specification says "newest first", the list is read backwards.
 """
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Mapping
+from typing import Final
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from crm.policy.model import Node, OpConfig, Resource
+lazy from crm.policy.model import Node, OpConfig, Resource
 
 # --- flags of an action (spec: Properties of an action) ---------------------------------------------------------------
 

@@ -4,17 +4,15 @@ import ipaddress
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from crm.policy.actions.model import Action
 from crm.policy.agent_values import setters
 from crm.policy.agent_values.effects import BEGINNING, operations
 from crm.policy.agent_values.readers import Readers
 from crm.policy.model import ClusterState, Group, Node, Primitive
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from crm.policy.actions.model import Action
-    from crm.policy.schedule import Transition
+from crm.policy.schedule import Transition
 
 MAX_NAMED: Final = 4
 

@@ -7,7 +7,9 @@ because its agent is stopped never counts against that start. `doubts` names the
 
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.agent_values import setters
@@ -15,13 +17,9 @@ from crm.policy.agent_values.readers import Readers
 from crm.policy.agent_values.setters import Setting
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Role
 from crm.policy.replicas import copies, elections
+from crm.policy.schedule import Transition
 from crm.policy.simulate import StatusSection
 from crm.policy.state import unpack
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.schedule import Transition
 
 BEGINNING: Final = frozenset(("start", "reload", "reload-agent"))
 """Operations after which an agent measures anew."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 from lxml.etree import XPath, _Element
 
@@ -11,9 +11,7 @@ from crm.policy.agent_values import setters
 from crm.policy.agent_values.setters import HEALTH
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.values import parse_integer, parse_score, truthy
-
-if TYPE_CHECKING:
-    from crm.policy.constraints.read import Constraints
+lazy from crm.policy.constraints.read import Constraints
 
 _NAMES: Final = XPath(".//expression/@attribute | descendant-or-self::rule/@score-attribute", smart_strings=False)
 _PERMANENT: Final = XPath("configuration/nodes/node/instance_attributes//nvpair/@name", smart_strings=False)

@@ -2,14 +2,10 @@
 bundle).
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.assign import instances
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Bundle, Cause, Clone, Node, Primitive, Replica, Resource, Role
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def assign_bundle(run: Run, rsc: Resource, prefer: Node | None, final: bool) -> Node | None:

@@ -1,13 +1,10 @@
 """Chooses one of the allowed nodes for a resource (spec: Comparing two nodes; Choosing a node)."""
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from crm.policy.assign import utilization
 from crm.policy.model import INFINITY, Choice, Clone, Node, Primitive, Resource, Scores
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def merge_sort[T](items: list[T], compare: Callable[[T, T], int]) -> list[T]:

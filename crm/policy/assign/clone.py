@@ -1,12 +1,8 @@
 """Assigns the instances of a clone to nodes (spec: Procedure for a clone)."""
 
-from typing import TYPE_CHECKING
-
 from crm.policy.assign import gather, instances, mirrors, promotion
 from crm.policy.model import Clone, Node, Resource
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def assign_clone(run: Run, rsc: Resource, prefer: Node | None, final: bool) -> Node | None:

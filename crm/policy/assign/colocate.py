@@ -7,7 +7,7 @@ effect applies depends on the roles, and on which of the resources are already a
 would leave no usable node.
 """
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from crm.policy.assign.choice import best_node, sorted_nodes
 from crm.policy.assign.settle import assign_to
@@ -28,11 +28,7 @@ from crm.policy.model import (
     Scores,
 )
 from crm.policy.values import add_scores
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def apply(run: Run, colocation: Colocation, dependent: Resource, primary: Resource) -> int:

@@ -4,13 +4,11 @@ Pacemaker restarts it on the same node for ever. A ban would leave it stopped on
 would a negative score. So the other nodes get a bonus instead.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.cib.records import failure_times
 from crm.policy.model import Cause, Kind, Node, Primitive
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 SERIES: Final = 5
 SERIES_S: Final = 600

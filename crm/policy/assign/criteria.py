@@ -5,8 +5,6 @@ health last), stickiness. Failures past the threshold and exclusive discovery co
 others. All scores are stored in the resources' tables.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy import needs
 from crm.policy.assign.crash_loops import prefer_calm_nodes
 from crm.policy.assign.mirrors import share_bans
@@ -27,9 +25,7 @@ from crm.policy.model import (
     Scores,
 )
 from crm.policy.values import add_scores, parse_integer
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def apply_criteria(run: Run) -> None:

@@ -3,12 +3,8 @@
 The first member has the scores of the whole group. Implicit colocations keep each later member with the one before it.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.model import Group, Node, Resource
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def assign_group(run: Run, rsc: Resource, prefer: Node | None, final: bool) -> Node | None:

@@ -1,14 +1,11 @@
 """Adds the constraints that follow from the structure of resources, such as groups (spec: Implicit constraints)."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from crm.policy.assign.instances import instance_number
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Bundle, Cause, Clone, Group, Node, NodeKind, Primitive, Resource
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 BUNDLE_CONNECTION_SCORE = 10_000  # the connection may be elsewhere when its container sits on a Remote node
 

@@ -7,16 +7,11 @@ slot there is reserved for an instance that needs it more, and the trial is repe
 instances. Before each assignment, nodes without room for another instance are banned.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.assign.choice import merge_sort
 from crm.policy.assign.gather import gather, has_influence
 from crm.policy.assign.settle import unassign
 from crm.policy.model import INFINITY, Cause, Node, Resource, Scores
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
-
+lazy from crm.policy.assign.state import Run
 
 # --- the order of instances (spec: Order of instances) ----------------------------------------------------------------
 

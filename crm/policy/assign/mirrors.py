@@ -5,16 +5,12 @@ the two could be placed apart, and the service would have no node. So the others
 prefers the nodes that they leave. It is only a preference: a copy that may not be promoted never is.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy import needs
 from crm.policy.constraints import storage
+from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Cause, Clone, Node, Resource, Role
 from crm.policy.replicas.records import DRBD, FOLDERS
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
-    from crm.policy.constraints.model import Colocation
+lazy from crm.policy.assign.state import Run
 
 
 def leading(run: Run, clone: Clone) -> list[Colocation]:

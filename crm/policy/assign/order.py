@@ -4,15 +4,11 @@ Resources are sorted by priority, then by the score of their current node, then 
 of a resource include those of the primaries in its colocations.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.assign.choice import sorted_nodes
 from crm.policy.assign.gather import merge
 from crm.policy.constraints.model import single
 from crm.policy.model import INFINITY, Group, Resource, Scores
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def sort_resources(run: Run) -> list[Resource]:

@@ -6,17 +6,13 @@ dependents, recursively. A resource that is already being assigned is skipped. T
 chosen.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.cib.connections import UNREACHABLE
 from crm.policy.assign import colocate, gather
 from crm.policy.assign.choice import choose
 from crm.policy.assign.settle import assign_to
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import Cause, Choice, Node, NodeKind, Primitive, Resource, Role
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def assign_primitive(run: Run, rsc: Resource, prefer: Node | None, final: bool) -> Node | None:

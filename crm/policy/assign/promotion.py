@@ -6,8 +6,6 @@ for the promoted role. The scores of the clone and of its dependents are added. 
 as the limits allow. Copies that may lack data come last (`crm.policy.replicas.holds`).
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.assign import colocate, gather, mirrors
 from crm.policy.assign.choice import merge_sort
 from crm.policy.assign.instances import InstanceOrder
@@ -16,10 +14,7 @@ from crm.policy.render.scores import promotion_line
 from crm.policy.replicas import holds
 from crm.policy.replicas.records import MARIADB
 from crm.policy.values import add_scores, base_name, parse_score
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
-
+lazy from crm.policy.assign.state import Run
 
 # --- promotion scores (spec: Promotion scores) ------------------------------------------------------------------------
 

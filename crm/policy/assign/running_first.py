@@ -17,13 +17,10 @@ to end an overload that exists already.
 from collections import Counter
 from collections.abc import Iterable
 from enum import Enum, auto
-from typing import TYPE_CHECKING
 
 from crm.policy.assign import utilization
 from crm.policy.model import Node, Primitive, Resource, Role
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 class Reserving(Enum):

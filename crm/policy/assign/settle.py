@@ -3,14 +3,10 @@
 Every assignment adds to the load of its node and reduces its free capacity. Undoing it restores both.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.assign import utilization
 from crm.policy.model import Bundle, Clone, Node, Primitive, Resource, Role
 from crm.policy.render.scores import utilization_line
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 
 def assign_to(run: Run, rsc: Primitive, node: Node | None, final: bool, *, forced: bool = False) -> bool:

@@ -2,8 +2,6 @@
 Utilization).
 """
 
-from typing import TYPE_CHECKING
-
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import (
     INFINITY,
@@ -16,9 +14,7 @@ from crm.policy.model import (
     Resource,
     Role,
 )
-
-if TYPE_CHECKING:
-    from crm.policy.assign.state import Run
+lazy from crm.policy.assign.state import Run
 
 Needs = dict[str, int]
 

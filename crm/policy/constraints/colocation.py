@@ -9,15 +9,13 @@ As in Pacemaker, a constraint has no effect if it has no known resource, an unkn
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.policy.constraints.model import Colocation
 from crm.policy.constraints.sets import References, ResourceSet, read_role, read_sets
 from crm.policy.model import ClusterState, ReportItem, Resource, Role
 from crm.policy.values import parse_boolean, parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 @dataclass(slots=True)

@@ -9,7 +9,8 @@ reported.
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib.rules import Context, passes
 from crm.policy.constraints.model import Location, Locations
@@ -28,9 +29,6 @@ from crm.policy.model import (
 )
 from crm.policy.options import health_colours
 from crm.policy.values import parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 Parameters = Callable[[Resource, Node], Mapping[str, str]]
 

@@ -14,7 +14,8 @@ import itertools
 from collections.abc import Container
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.policy.actions.model import ANTI, ASYM, BLOCK, FIRSTREQ, MIN, ORD, SERIAL, TGRAPH, THENREQ, Action
 from crm.policy.actions.plan import Plan
@@ -22,9 +23,6 @@ from crm.policy.constraints.model import Colocation
 from crm.policy.constraints.sets import References, referenced_ids, resolve_set
 from crm.policy.model import INFINITY, Clone, ReportItem, Resource, Role
 from crm.policy.values import parse_boolean, parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _INVERSE = {
     "start": "stop",

@@ -5,7 +5,8 @@ plan begins.
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.policy.constraints import storage
 from crm.policy.constraints.colocation import unpack_colocations
@@ -15,9 +16,6 @@ from crm.policy.constraints.sets import References
 from crm.policy.health import health_locations
 from crm.policy.lookup import Lookup
 from crm.policy.model import ClusterState
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 @dataclass(slots=True, frozen=True)

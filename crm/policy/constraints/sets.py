@@ -7,13 +7,12 @@ returns the `resource_set`s of a constraint with their resources. Location, colo
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+
+from lxml.etree import _Element
 
 from crm.policy.model import ReportItem, Resource, Role
 from crm.policy.values import parse_boolean, parse_role, parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 class References(Protocol):

@@ -8,16 +8,23 @@ blocked at once. The plan does everything else.
 Spec: Sums of priorities; Active nodes.
 """
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from crm.policy.history.bans import add_score, replace_by_ban
 from crm.policy.history.fencing import container_of
-from crm.policy.model import INFINITY, Cause, Clone, Kind, MultipleActive, Needs, Primitive, Role
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from crm.policy.model import ClusterState, Node, Resource
+from crm.policy.model import (
+    INFINITY,
+    Cause,
+    Clone,
+    ClusterState,
+    Kind,
+    MultipleActive,
+    Needs,
+    Node,
+    Primitive,
+    Resource,
+    Role,
+)
 
 
 def needs_fencing(rsc: Resource) -> bool:

@@ -6,13 +6,8 @@ resource and everything inside it. A missing entry is created from the node's ba
 Spec: Entries before any constraint.
 """
 
-from typing import TYPE_CHECKING
-
-from crm.policy.model import INFINITY, Cause, Contribution
+from crm.policy.model import INFINITY, Cause, ClusterState, Contribution, Node, Resource
 from crm.policy.values import add_scores
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, Node, Resource
 
 
 def add_score(state: ClusterState, rsc: Resource, node: Node, score: int, cause: Cause) -> None:

@@ -4,14 +4,13 @@ connections).
 They may still run resources. Their `node_state` has only a mark, and does not show that the cluster has seen them.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.connections import DELETED
 from crm.policy.model import ClusterState, NodeKind
 from crm.policy.nodes import add_node, find_node, set_own_attributes
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _MARK: Final = f"transient_attributes/*/nvpair[@name='{DELETED}']"
 

@@ -11,14 +11,11 @@ Spec: Fail counts.
 """
 
 import re
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.cib.records import failure_times
-from crm.policy.model import INFINITY
+from crm.policy.model import INFINITY, ClusterState, HistoryEntry, Node, Primitive
 from crm.policy.values import add_scores, base_name, parse_integer, parse_score
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 
 _ATTRIBUTE = re.compile(r"(fail-count|last-failure)-([^#]+)#(.+)_[0-9]+\Z", re.DOTALL)
 _NUMBERED = re.compile(r"(.*):[0-9]+\Z", re.DOTALL)

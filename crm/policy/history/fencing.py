@@ -7,12 +7,8 @@ Spec: Requesting fencing; Whether a node can be fenced.
 """
 
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
-from crm.policy.model import FenceNode, HistoryEntry, Node, NodeKind, Primitive
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
+from crm.policy.model import ClusterState, FenceNode, HistoryEntry, Node, NodeKind, Primitive
 
 
 class Silence(StrEnum):

@@ -8,9 +8,8 @@ first inactive one. If there is no such resource, a removed resource is created 
 Spec: Mapping history to resources.
 """
 
-from typing import TYPE_CHECKING
-
 from lxml import etree
+from lxml.etree import _Element
 
 from crm.cib.history import sorted_entries
 from crm.policy.history.activity import needs_fencing
@@ -19,11 +18,7 @@ from crm.policy.model import Bundle, Cause, Clone, Kind, Node, NodeKind, Primiti
 from crm.policy.nodes import add_node, find_node
 from crm.policy.resources.clone import extra_instance, mark_removed
 from crm.policy.values import base_name
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.history.reader import Reader
+lazy from crm.policy.history.reader import Reader
 
 
 def find_resource(reader: Reader, node: Node, name: str) -> Primitive | None:

@@ -9,7 +9,7 @@ a failure or a pending operation.
 Spec: Interpreting an entry; Effects on the state.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.cib.history import DONE, ERROR, NOT_CONNECTED, NOT_INSTALLED, PENDING, TIMED_OUT, is_admitted
 from crm.policy.digests import Change
@@ -31,9 +31,7 @@ from crm.policy.model import (
     Role,
 )
 from crm.policy.resources.meta import is_promotable
-
-if TYPE_CHECKING:
-    from crm.policy.history.reader import Reader
+lazy from crm.policy.history.reader import Reader
 
 HARD_ERROR: Final = 5
 FATAL_ERROR: Final = 6

@@ -9,17 +9,13 @@ decides whether an instance is active there, and a migration adds no second node
 Spec: Migration history.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.cib.history import DONE, PENDING, compare, sorted_entries
 from crm.cib.records.reprobes import OCCASION, SOURCE_CHECK
 from crm.cib.xml import ORIGIN
 from crm.policy.history.activity import add_active_node
 from crm.policy.model import HistoryEntry, Node, NodeKind, Primitive, Role
 from crm.policy.nodes import find_node
-
-if TYPE_CHECKING:
-    from crm.policy.history.reader import Reader
+lazy from crm.policy.history.reader import Reader
 
 _MOVES = frozenset(("start", "stop", "migrate_to", "migrate_from"))
 

@@ -10,18 +10,13 @@ Spec: Node attributes; Standby, maintenance, shutdown; Status of a cluster node;
 bundle nodes.
 """
 
-from typing import TYPE_CHECKING
+from lxml.etree import _Element
 
 from crm.cib.nvsets import apply_sets
 from crm.policy.history.fencing import Silence, container_of, request_fencing
-from crm.policy.model import INFINITY, Node, NodeKind, Role
+from crm.policy.model import INFINITY, ClusterState, Node, NodeKind, Resource, Role
 from crm.policy.nodes import read_utilization, set_own_attributes, set_site_name
 from crm.policy.values import parse_boolean, parse_integer, truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState, Resource
 
 
 def merge_transient(state: ClusterState, node: Node, element: _Element | None) -> None:

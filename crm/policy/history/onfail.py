@@ -3,15 +3,12 @@
 Spec: On-fail.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.cib.history import NOT_INSTALLED
 from crm.policy.history.dependency_outages import is_failed_check
-from crm.policy.model import HistoryEntry, NodeKind, OnFail, Role
+from crm.policy.model import ClusterState, HistoryEntry, Node, NodeKind, OnFail, Primitive, Role
 from crm.policy.values import parse_integer
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, Node, Primitive
 
 _VALUES: Final = {
     "block": OnFail.BLOCK,

@@ -19,7 +19,8 @@ Spec: After all entries of a resource on a node.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib import connections
 from crm.cib.history import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
@@ -33,8 +34,10 @@ from crm.policy.history.instances import add_removed, find_resource, is_deleted
 from crm.policy.history.interpret import Interpreter, in_bundle
 from crm.policy.model import (
     Cause,
+    ClusterState,
     DeleteHistory,
     ForceDemote,
+    HistoryEntry,
     KnownRecurring,
     LrmResource,
     Node,
@@ -46,12 +49,7 @@ from crm.policy.model import (
 )
 from crm.policy.resources.meta import target_role
 from crm.policy.values import parse_integer
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.history.reader import Reader
-    from crm.policy.model import ClusterState, HistoryEntry
+lazy from crm.policy.history.reader import Reader
 
 
 def read_resources(reader: Reader, node: Node, element: _Element) -> None:

@@ -6,26 +6,20 @@ resources, and one from node name and resource id to history entries, which migr
 Spec: Status of nodes; Mapping history to resources; Migration history.
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from lxml.etree import XPath
+from lxml.etree import XPath, _Element
 
 from crm.cib.history import read_entry
 from crm.cib.records.live_migrations import SOURCE, is_sending
 from crm.cib.states import State, state_of
 from crm.policy.history.failcounts import FailCounts
-from crm.policy.model import ForceStop, HistoryEntry, Node, Primitive, Resource
+from crm.policy.model import ClusterState, ForceStop, HistoryEntry, LrmResource, Node, Primitive, Resource
 from crm.policy.nodes import find_node
 from crm.policy.values import base_name
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState, LrmResource
-    from crm.policy.resources.unpack import Builder
+lazy from crm.policy.resources.unpack import Builder
 
 _HAS_NUMBERED: Final = XPath("boolean(*/@id[contains(., ':')])")
 

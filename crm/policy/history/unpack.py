@@ -8,7 +8,7 @@ last pass reads the rest. Remote nodes whose history was not read get their stat
 Spec: Passes over the status.
 """
 
-from typing import TYPE_CHECKING
+from lxml.etree import _Element
 
 from crm.policy.history.deleted_machines import add_deleted_machines, is_deleted_machine
 from crm.policy.history.fencing import container_of
@@ -17,15 +17,10 @@ from crm.policy.history.nodestate import compute_remote_status, note_fenced, rea
 from crm.policy.history.outcome import read_resources
 from crm.policy.history.reader import Reader
 from crm.policy.history.removed_remotes import keep_needed_connections
-from crm.policy.model import Node, NodeKind, Role
+from crm.policy.model import ClusterState, Node, NodeKind, Role
 from crm.policy.nodes import find_node
 from crm.policy.tickets import read_tickets
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
-    from crm.policy.resources.unpack import Builder
+lazy from crm.policy.resources.unpack import Builder
 
 
 def read_status(state: ClusterState, builder: Builder, status: _Element) -> Reader:

@@ -8,13 +8,10 @@ into words here, when somebody asks.
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 from crm.policy.actions.model import ALWAYS, OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.model import Primitive, Role
-
-if TYPE_CHECKING:
-    from crm.policy.actions.plan import Plan
+lazy from crm.policy.actions.plan import Plan
 
 
 class Fate(StrEnum):

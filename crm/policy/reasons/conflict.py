@@ -9,17 +9,13 @@ Each constraint that is tried costs one assignment. So this runs only when someb
 """
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from crm.policy.assign import assign
+from crm.policy.constraints.model import Colocation, Location, Locations
 from crm.policy.model import INFINITY, Assignment, Bundle, Clone, ClusterState, Node, Resource
 from crm.policy.reasons.facts import constraint_element, depends_on_circumstances
 from crm.policy.reasons.words import describe, listed, node_state
 from crm.policy.values import show_score
-
-if TYPE_CHECKING:
-    from crm.policy.constraints.model import Colocation, Location, Locations
-
 
 _SHOWN = 4  # relations of one constraint that are spelled out
 

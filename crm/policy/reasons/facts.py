@@ -8,9 +8,9 @@ functions here look that up in the same CIB, only when somebody asks. Each retur
 import re
 from collections.abc import Collection, Iterator
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from lxml.etree import Comment, Element
+from lxml.etree import Comment, Element, _Element
 
 from crm.cib.dates import DAY, ahead_of_utc
 from crm.cib.history import is_pending
@@ -18,9 +18,6 @@ from crm.cib.rules import Context, passes
 from crm.policy.agent_values import setters
 from crm.policy.model import Assignment, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.values import parse_integer, parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 OWNER: Final = "# by "
 """The beginning of the XML comment that names the author of a move or ban."""

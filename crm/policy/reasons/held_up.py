@@ -1,16 +1,14 @@
 """Finds running services that have to stop, but wait for a resource that the cluster leaves alone."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.policy.actions.model import OPTIONAL, RUNNABLE, Action
 from crm.policy.model import Primitive
 from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from crm.policy.actions.plan import Plan
-    from crm.policy.schedule import Transition
+lazy from crm.policy.actions.plan import Plan
+lazy from crm.policy.schedule import Transition
 
 MAX_NAMED: Final = 8
 """Maximum number of services that a sentence names. The others are counted."""

@@ -6,15 +6,13 @@ direction. The resources alone are enough if an effect has passed through other 
 
 from collections.abc import Container, Iterable, Iterator
 from itertools import combinations
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from lxml.etree import _Element
+
+from crm.policy.model import ClusterState, Resource
 from crm.policy.reasons.facts import names_of
 from crm.policy.values import parse_boolean
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState, Resource
 
 _INVERSE: Final = {"start": "stop", "stop": "start", "promote": "demote", "demote": "promote"}
 _Step = tuple[str, str]

@@ -9,8 +9,9 @@ for the quorum. If the reason is an ordering, the text names its constraint.
 resource has a node, too, but does not start.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
 from crm.policy.actions.model import OPTIONAL, RUNNABLE, Action
 from crm.policy.actions.why import Colocated, Contradictory, Ordered, Required, Unmigratable, Unrunnable, Why
@@ -21,12 +22,8 @@ from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.reasons.orderings import constraint_between
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from crm.policy.constraints.read import Constraints
-    from crm.policy.schedule import Transition
+lazy from crm.policy.constraints.read import Constraints
+lazy from crm.policy.schedule import Transition
 
 _TASKS: Final = frozenset(("start", "stop", "promote", "demote", "migrate_to", "migrate_from", "reload-agent"))
 _CHAIN: Final = 5  # causes of causes that are followed

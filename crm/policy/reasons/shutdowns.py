@@ -1,13 +1,8 @@
 """Finds what a transition lets the shutdown of a node wait for."""
 
-from typing import TYPE_CHECKING
-
-from crm.policy.model import Primitive
-
-if TYPE_CHECKING:
-    from crm.policy.actions.model import Action
-    from crm.policy.model import Node
-    from crm.policy.schedule import Transition
+from crm.policy.model import Node, Primitive
+lazy from crm.policy.actions.model import Action
+lazy from crm.policy.schedule import Transition
 
 
 def unstoppable(transition: Transition, node: Node) -> list[Primitive]:

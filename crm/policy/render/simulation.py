@@ -2,7 +2,8 @@
 (spec: Text of a simulation)."""
 
 from copy import deepcopy
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib.dates import show_utc
 from crm.policy.inject import OperationSpec
@@ -12,9 +13,6 @@ from crm.policy.schedule import Transition
 from crm.policy.simulate import Execution, execute
 from crm.policy.state import unpack
 from crm.policy.values import parse_integer
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def date_line(cib: _Element, argument: str | None) -> str | None:

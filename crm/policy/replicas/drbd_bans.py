@@ -9,14 +9,13 @@ A *doubt* is such a constraint from Vigil itself, for a copy that may have gone 
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.rules import Context, passes
 from crm.policy.model import INFINITY, ClusterState
 from crm.policy.values import parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 PREFIX: Final = "drbd-fence-by-handler"
 """Beginning of the constraint's id: the default of `--id-prefix` of crm-fence-peer.sh."""

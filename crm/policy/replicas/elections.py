@@ -11,14 +11,12 @@ To the policy engine, no score means no promotion. But some agents give a score 
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.policy.model import ClusterState, Node, Primitive, Role
 from crm.policy.replicas import copies, keepers, records
 from crm.policy.replicas.copies import Copies
-
-if TYPE_CHECKING:
-    from crm.policy.schedule import Transition
+lazy from crm.policy.schedule import Transition
 
 ELECTED: Final = 1000
 ELIGIBLE: Final = 1

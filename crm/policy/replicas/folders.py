@@ -4,7 +4,8 @@ import json
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import pairwise
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.formats.mirror_attributes import (
     CONDITION,
@@ -17,15 +18,10 @@ from agents.common.formats.mirror_attributes import (
     Loss,
 )
 from crm.cib.settings import Reader
-from crm.policy.model import INFINITY
+from crm.policy.model import INFINITY, ClusterState, Node
 from crm.policy.replicas.keepers import record_of
 from crm.policy.replicas.records import Progress, Reading
 from crm.policy.values import parse_score
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState, Node
 
 
 def reading(state: ClusterState, name: str, node: Node) -> Reading:

@@ -13,9 +13,10 @@ A resource that is renamed in one change has no gap, and takes its record along.
 
 from collections.abc import Iterator
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.foreign_text import command_line
@@ -25,9 +26,6 @@ from crm.cib.operations import Kind, Operation
 from crm.cib.settings import Reader
 from crm.cib.settling import followed_by
 from crm.policy.replicas.records import FOLDERS
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _DATA: Final = {
     row.name: claim.parameters[0]

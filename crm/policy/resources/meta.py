@@ -8,17 +8,14 @@ The tables of a clone's instances differ only by their number, so the table is b
 Spec: Layers of meta-attributes; Meta-attributes; Requires; Target role.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.dates import parse_interval_ms, seconds
 from crm.cib.nvsets import NvSet, apply_sets, read_sets
-from crm.policy.model import INFINITY, Clone, MultipleActive, Needs, Primitive, Resource, Role
+from crm.policy.model import INFINITY, Clone, ClusterState, MultipleActive, Needs, Primitive, Resource, Role
 from crm.policy.values import parse_boolean, parse_role, parse_score, truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
 
 _NEEDS: Final = {needs.value: needs for needs in Needs}
 _MULTIPLE: Final = {policy.value: policy for policy in MultipleActive}

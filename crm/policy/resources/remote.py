@@ -9,22 +9,16 @@ connections and the resources inside which guests run.
 Spec: Remote and guest nodes.
 """
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
 from lxml import etree
+from lxml.etree import _Element
 
 from crm.cib.options import RESOURCE_META
 from crm.cib.settings import literal_meta
-from crm.policy.model import Kind, NodeKind, Primitive
+from crm.policy.model import ClusterState, Kind, NodeKind, Primitive
 from crm.policy.nodes import add_node, find_node
 from crm.policy.values import truthy
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
 
 
 def is_connection_agent(element: _Element) -> bool:

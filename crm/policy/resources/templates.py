@@ -8,17 +8,13 @@ Spec: Templates.
 """
 
 from copy import deepcopy
-from typing import TYPE_CHECKING
 
 from lxml import etree
+from lxml.etree import _Element
 
 from crm.policy.model import Role
 from crm.policy.values import parse_role
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.configuration import Configuration
+lazy from crm.policy.configuration import Configuration
 
 
 def expand(config: Configuration, templates: dict[str, _Element], element: _Element) -> _Element | None:

@@ -9,16 +9,13 @@ the history is read, which may add instances and removed resources.
 Spec: Order of work; Resources; Tags, templates and sets in constraints; Default placement.
 """
 
-from typing import TYPE_CHECKING
+from lxml.etree import _Element
 
 from crm.policy.model import Clone, ClusterState, Discovery, Node, Primitive, Resource
 from crm.policy.resources import bundle, clone, group, primitive
 from crm.policy.resources.meta import MetaTables
 from crm.policy.resources.remote import find_remote_nodes, link
 from crm.policy.resources.templates import expand
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 class Builder:

@@ -2,16 +2,18 @@
 
 import time
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
 
 from crm.shell.cluster.level import app
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from crm.health.finding import Finding
+lazy from crm.admin.commands.findings import Accept, Unaccept
+lazy from crm.cib.records import acceptances
+lazy from crm.config import releases
+lazy from crm.health.finding import Finding
+lazy from crm.shell.changes import carry_out
 
 _SINCE: Final = "0.5.0"
 Words = Annotated[
@@ -27,10 +29,6 @@ def accept(
     lasting: Annotated[str, typer.Option("--for", metavar="TIME", help="End it after this time (2h, 7d).")] = "",
 ) -> None:
     """Accept one finding: it stays visible, but neither spoils the health nor sends alerts. Without one, list them."""
-    from crm.admin.commands.findings import Accept
-    from crm.config import releases
-    from crm.shell.changes import carry_out
-
     shell = shell_of(context)
     faults = _faults(shell)
     if not words and not lasting:
@@ -50,9 +48,6 @@ def accept(
 @app.command()
 def unaccept(context: typer.Context, words: Words = None) -> None:
     """Let an accepted finding count again."""
-    from crm.admin.commands.findings import Unaccept
-    from crm.shell.changes import carry_out
-
     shell = shell_of(context)
     faults = _faults(shell)
     name = _one({each: faults.get(each) for each in _accepted(shell)}, words or (), "accepted finding")
@@ -67,8 +62,6 @@ def _faults(shell: Shell) -> dict[str, Finding]:
 
 
 def _accepted(shell: Shell) -> dict[str, None]:
-    from crm.cib.records import acceptances
-
     return dict.fromkeys(acceptances.read(shell.live.query_cib(), int(time.time())))
 
 

@@ -9,10 +9,12 @@ start, so that no resource starts without its secrets.
 import getpass
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
+from lxml import etree
 
 from agents.common.foreign_text import command_line
 from crm.cib import ownership, xml
@@ -21,14 +23,15 @@ from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, check_replaceable, 
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from lxml import etree
-
-    from crm.config import Config
-    from crm.shell.cluster import setup
+lazy from agents.common.ipc.errors import ApiError
+lazy from crm import config as configuration
+lazy from crm.admin.verbs.replicas.databases import doubted
+lazy from crm.cib.records import certificates
+lazy from crm.cib.replication.store import CibStore
+lazy from crm.config import Config
+lazy from crm.health.availability import record, report
+lazy from crm.shell.cluster import backup_file, daemons, first_cib, secret_files, setup
+lazy from crm.workflows.protect.data import resources
 
 PasswordFile = Annotated[
     str,
@@ -49,8 +52,6 @@ def backup(
     force: Force = False,
 ) -> None:
     """Write the cluster's settings, keys, configuration and secrets to one encrypted file."""
-    from crm.shell.cluster import backup_file, setup
-
     shell = shell_of(context)
     document = _collect(shell, config)
     data = backup_file.pack(document, _password(password_file, new=True))
@@ -71,9 +72,6 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
 
     Raise ShellError if a secret is missing on this node, because the backup would be incomplete.
     """
-    from crm import config as configuration
-    from crm.shell.cluster import daemons, secret_files
-
     if running := daemons.answers(shell.live):
         cib = shell.live.query_cib()
         secrets, missing = secret_files.read(cib, secret_files.by_daemon(shell.live))
@@ -111,9 +109,6 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
 
 def _availability(shell: Shell, state_dir: Path, *, running: bool) -> str:
     """Return the availability record in its stored form. The rest of a backup is worth having without it."""
-    from agents.common.ipc.errors import ApiError
-    from crm.health.availability import record, report
-
     stored = [str(each) for each in state_dir.glob(record.FOLDER)]
     try:
         known = report.of_cluster(shell.live) if running else report.of_files(stored)
@@ -125,9 +120,6 @@ def _availability(shell: Shell, state_dir: Path, *, running: bool) -> str:
 
 def _availability_files(document: dict[str, Any], state_dir: Path) -> list[setup.File]:
     """Return the files of the availability record. A day that this machine has already keeps what it knows."""
-    from crm.health.availability import record
-    from crm.shell.cluster import setup
-
     files = []
     for name, pieces in record.by_day(record.decode(str(document.get("availability", "")))).items():
         path = state_dir / record.FOLDER / name
@@ -138,8 +130,6 @@ def _availability_files(document: dict[str, Any], state_dir: Path) -> list[setup
 
 def _stored_cib(folder: Path) -> etree._Element:
     """Return the newest undamaged CIB on this node's disk. Raise ShellError if there is none."""
-    from crm.cib.replication.store import CibStore
-
     store = CibStore(folder)
     versions = store.history() if folder.is_dir() else []
     if not versions:
@@ -164,8 +154,6 @@ def restore(
     force: Force = False,
 ) -> None:
     """Create the cluster of a backup on new machines. Run this on each of them. If it fails, nothing is changed."""
-    from crm.shell.cluster import backup_file, first_cib, secret_files, setup
-
     shell = shell_of(context)
     try:
         data = textfile.limited(file, backup_file.MAX_BYTES)
@@ -195,16 +183,11 @@ def restore(
 
 def _on_volumes(document: dict[str, Any]) -> str:
     """Return the services of a backup whose data are on volumes."""
-    from crm.workflows.protect.data import resources
-
     return ", ".join(each.service for each in resources.every(xml.parse(str(document["cib"]).encode())))
 
 
 def _accepted_certificates(cib: str) -> list[str]:
     """Return lines about the certificates in a backup. It cannot know which of them were revoked later."""
-    from crm.cib import xml
-    from crm.cib.records import certificates
-
     today = time.strftime("%Y-%m-%d", time.gmtime())
     valid = [each for each in certificates.listed(xml.parse(cib)) if each.until >= today]
     if not valid:
@@ -218,9 +201,6 @@ def _accepted_certificates(cib: str) -> list[str]:
 
 def _as_here(document: dict[str, Any], this: str, moved: Sequence[str]) -> Config:
     """Return the configuration for this machine, with the nodes' new addresses."""
-    from crm import config as configuration
-    from crm.shell.cluster import setup
-
     try:
         given = configuration.loads(str(document["vigil.toml"]), "vigil.toml of the backup")
         addresses = dict(each.partition("=")[::2] for each in moved)
@@ -240,10 +220,6 @@ def _as_here(document: dict[str, Any], this: str, moved: Sequence[str]) -> Confi
 
 def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.File]:
     """Return all files of this node. Raise ShellError if the node already has a cluster's configuration."""
-    from crm import config as configuration
-    from crm.admin.verbs.replicas.databases import doubted
-    from crm.shell.cluster import setup
-
     cib = made.state_dir / "cib" / "cib.xml"
     if cib.exists():
         raise ShellError(

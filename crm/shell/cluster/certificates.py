@@ -5,6 +5,8 @@ from pathlib import Path
 from typing import Annotated, Any, Final
 
 import typer
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives import hashes
 
 from crm.admin.verbs.target import edit
 from crm.cib.acl import UNRESTRICTED
@@ -12,6 +14,9 @@ from crm.cib.records import certificates
 from crm.shell.cluster.level import CONFIG, app
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm import config as configuration
+lazy from crm.config import credentials
+lazy from crm.config.certificates import END, Role
 
 DEFAULT_DAYS: Final = 365
 
@@ -79,13 +84,6 @@ def _make(shell: Shell, name: str, output: Path, days: int, config: str) -> None
 
     `days` 0: the certificate is for a remote node, and does not appear in the cluster's list.
     """
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes
-
-    from crm import config as configuration
-    from crm.config import credentials
-    from crm.config.certificates import END, Role
-
     shell.need_node("cluster certificate USER")
     if days and name in UNRESTRICTED:
         raise ShellError(f"nobody is {name} over the network: give each administrator a certificate of his own")

@@ -8,16 +8,16 @@ import sys
 import time
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from crm.health.self_check.processes import by_name, is_daemon, lack_vigild
 from crm.shell.cluster import service
 from crm.shell.session import LiveSession, ShellError
-
-if TYPE_CHECKING:
-    from crm.config import Config
-    from crm.shell.shell import Shell
+from crm.shell.shell import Shell
+lazy from crm import config as configuration
+lazy from crm.config import Config
+lazy from crm.health.self_check import usable
 
 START_LIMIT_S: Final = 30.0
 STOP_LIMIT_S: Final = 600.0
@@ -26,8 +26,6 @@ POLL_S: Final = 0.05
 
 def bring_up(shell: Shell, config: str) -> None:
     """Start the daemons, and return when they answer. Raise ShellError with the end of their log if they do not."""
-    from crm.health.self_check import usable
-
     if problems := usable.problems(load(config)):
         raise ShellError("the daemons of this node cannot start", tuple(problems))
     run_dir = run_dir_of(shell, config)
@@ -62,8 +60,6 @@ def run_dir_of(shell: Shell, config: str) -> str | None:
 
 def load(config: str) -> Config:
     """Return the configuration. Raise ShellError if it cannot be used."""
-    from crm import config as configuration
-
     try:
         return configuration.load(config)
     except configuration.ConfigError as error:

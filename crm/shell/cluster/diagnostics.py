@@ -10,6 +10,11 @@ from crm.shell.cluster.daemons import answers, load
 from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app
 from crm.shell.for_programs import AsJson
 from crm.shell.shell import shell_of
+lazy from crm.forecast.review import self_starting
+lazy from crm.health.self_check import usable
+lazy from crm.health.self_check.own_conditions import wrong_files
+lazy from crm.shell.cluster import doctor as trial
+lazy from crm.shell.cluster import links as words
 
 
 @app.command()
@@ -72,8 +77,6 @@ def metrics(context: typer.Context) -> None:
 @app.command()
 def links(context: typer.Context) -> None:
     """Show the state, loss and round trip of each link to each node, measured from the heartbeats."""
-    from crm.shell.cluster import links as words
-
     shell = shell_of(context)
     for line in words.describe(shell.live.call("messaging.query", name="links")):
         shell.say(line, MARKS)
@@ -95,11 +98,6 @@ def doctor(
 
     Exit code 1: something is wrong.
     """
-    from crm.forecast.review import self_starting
-    from crm.health.self_check import usable
-    from crm.health.self_check.own_conditions import wrong_files
-    from crm.shell.cluster import doctor as trial
-
     shell = shell_of(context)
     shell.say("trying the network; this takes some seconds...")
     risks: list[str] = []

@@ -14,6 +14,10 @@ from typing import Any, Final
 from crm.config.addresses import ip_address
 from crm.shell.cluster.links import table
 from crm.shell.session import LiveSession, ShellError
+lazy from crm import config as configuration
+lazy from messaging.config import from_document
+lazy from messaging.errors import SetupError
+lazy from messaging.links import doctor
 
 LIMIT_S: Final = 30.0
 POLL_S: Final = 0.5
@@ -39,11 +43,6 @@ def alone(config: str, seconds: float, say: Callable[[str], None]) -> dict[str, 
 
     Raise ShellError if the network cannot be tested.
     """
-    from crm import config as configuration
-    from messaging.config import from_document
-    from messaging.errors import SetupError
-    from messaging.links import doctor
-
     heard: set[str] = set()
 
     def told(findings: dict[str, Any]) -> None:

@@ -8,15 +8,15 @@ import socket
 from collections.abc import Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.checks.port_probe import Answer, knock, opening_commands
 from crm.config import ports
 from crm.config.model import ABSENT, Config, Endpoint
 from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from crm.shell.shell import Shell
+lazy from agents.common.ipc.errors import ApiError
+lazy from crm.admin.verbs.replicas import catching_up
+lazy from crm.shell.shell import Shell
 
 MAX_PARALLEL: Final = 64
 HEARD_S: Final = 15
@@ -92,9 +92,6 @@ def warn_of_unheard(shell: Shell, config: Config, trials: Sequence[Trial]) -> No
 
     Only that reveals UDP that a running member drops, and this machine's own firewall.
     """
-    from agents.common.ipc.errors import ApiError
-    from crm.admin.verbs.replicas import catching_up
-
     running = {each.node for each in trials if each.tcp is Answer.LISTENS}
 
     def unheard() -> str:

@@ -2,13 +2,10 @@
 
 import shutil
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from crm.cib.replication import initial
 from crm.cib.replication.store import CibStore
-
-if TYPE_CHECKING:
-    from crm.config import Config
+lazy from crm.config import Config
 
 
 def written(config: Config, then: Callable[[], None] | None) -> Callable[[], None] | None:

@@ -5,9 +5,11 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Any, Final
+lazy import pwd
 
 import typer
+from lxml import etree
 
 from crm.shell.cluster import init_options as options
 from crm.shell.cluster import service
@@ -15,16 +17,18 @@ from crm.shell.cluster.daemons import answers, bring_up, running_processes
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, KeyPath, app, program
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm import config as configuration
+lazy from crm.admin.verbs.unmanaged import services_on
+lazy from crm.cib.validation import without_fencing
+lazy from crm.config import Config, hosts
+lazy from crm.health.self_check import usable
+lazy from crm.policy.state import unpack
+lazy from crm.shell.cluster import firewall, handover, repeated_setup, secret_files, setup
 
 RUNS: Final = "the daemons of this node are running, and will at each boot"
 OnlyFiles = Annotated[
     bool, typer.Option("--only-files", help="Only write the files. Do not register or start the service.")
 ]
-
-if TYPE_CHECKING:
-    from lxml import etree
-
-    from crm.config import Config
 
 
 @app.command()
@@ -38,8 +42,6 @@ def keygen(
     force: Force = False,
 ) -> None:
     """Write a key file with mode 0600. All nodes need the same keys."""
-    from crm.shell.cluster import setup
-
     shell = shell_of(context)
     path = setup.key_file(key_file, config)
     # A further key changes nothing for the others, because the first one signs.
@@ -70,8 +72,6 @@ def mkqdisk(
     force: Force = False,
 ) -> None:
     """Make a shared device a quorum disk. Run this once, on one node, before the cluster uses the disk."""
-    from crm.shell.cluster import setup
-
     shell = shell_of(context)
     made = setup.make_quorum_disk(device, label, cluster, config, force=force or shell.force)
     shell.say(f"{device} is the quorum disk {made.label!r} of cluster {made.cluster} ({made.uuid})")
@@ -106,8 +106,6 @@ def init(
 
     If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import firewall, repeated_setup, setup
-
     shell = shell_of(context)
     place = Path(config).absolute()
     wanted = setup.Wanted(
@@ -145,8 +143,6 @@ def init(
 
 def warn_of_addresses(shell: Shell, made: Config) -> None:
     """Warn of own addresses that this machine lacks. The daemons accept them, because an address may come later."""
-    from crm.shell.cluster import setup
-
     for address in setup.absent_addresses(made):
         shell.warn(
             f"warning: this machine has no address {address}, so no node reaches {made.node.name} there. "
@@ -191,8 +187,6 @@ def join(
 
     If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import firewall, repeated_setup, setup
-
     shell = shell_of(context)
     place = Path(to).absolute()
     keys = Path(key_file).absolute() if key_file else None
@@ -211,8 +205,6 @@ def join(
         return found.config
 
     if token:
-        from crm.shell.cluster import handover, secret_files
-
         if config or key:
             raise ShellError("--token brings the configuration and the keys; leave --config and --key out")
         given = handover.Token.parse(sys.stdin.readline() if token == "-" else token)
@@ -296,9 +288,6 @@ def in_use(about: Mapping[str, Any], cib: etree._Element) -> str:
 
     `about` is the answer of the API's `status`. A node that has never joined is not in the CIB, and is no reason.
     """
-    from crm.admin.verbs.unmanaged import services_on
-    from crm.policy.state import unpack
-
     here = about["node"]
     members = {each["name"] for each in (about.get("view") or {}).get("members", [])}
     known = [node.get("uname", "") for node in cib.iterfind("configuration/nodes/node") if node.get("type") != "remote"]
@@ -312,8 +301,6 @@ def in_use(about: Mapping[str, Any], cib: etree._Element) -> str:
 
 def _run_dir_of(config: str) -> str | None:
     """Return the run folder of a configuration. None, for the usual folder, if the file cannot be read."""
-    from crm import config as configuration
-
     try:
         return configuration.load(config).paths.run_dir
     except configuration.ConfigError:
@@ -322,8 +309,6 @@ def _run_dir_of(config: str) -> str | None:
 
 def _is_key_of(config: str, path: Path) -> bool:
     """Return whether this configuration uses the key file."""
-    from crm import config as configuration
-
     try:
         return Path(configuration.load(config).key_file) == path
     except configuration.ConfigError:
@@ -333,10 +318,6 @@ def _is_key_of(config: str, path: Path) -> bool:
 @app.command()
 def check(context: typer.Context, config: ConfigPath = CONFIG) -> None:
     """Check this node's configuration file and keys, and say what is wrong."""
-    from crm import config as configuration
-    from crm.config import hosts
-    from crm.health.self_check import usable
-
     problems: list[str] = []
     try:
         loaded = configuration.load(config)
@@ -355,8 +336,6 @@ def check(context: typer.Context, config: ConfigPath = CONFIG) -> None:
 
 def _of_alerts(config: Config) -> list[str]:
     """Return a problem if the configured user of alert agents does not exist. The default user may be missing."""
-    import pwd
-
     user = config.alerts.user
     try:
         if user not in ("", type(config.alerts)().user):
@@ -368,10 +347,6 @@ def _of_alerts(config: Config) -> list[str]:
 
 def _without_fencing(config: Config) -> list[str]:
     """Return a problem if the CIB on this node's disk disables fencing, but the tie-breaker needs it."""
-    from lxml import etree
-
-    from crm.cib.validation import without_fencing
-
     tie_breaker = config.quorum.tie_breaker
     path = config.state_dir / "cib" / "cib.xml"
     if not tie_breaker.shared or tie_breaker.accept_without_fencing or not path.exists():

@@ -7,6 +7,8 @@ import typer
 from crm.shell.cluster.level import app
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+lazy from crm.shell.installation import layout, machine
+lazy from crm.shell.installation.placing import InstallationError
 
 
 @app.command()
@@ -15,9 +17,6 @@ def install(
     remove: Annotated[bool, typer.Option("--remove", help="Take them away. Configuration and state stay.")] = False,
 ) -> None:
     """Add the units and links that the packages have. Type it after pip or pipx, also after an upgrade."""
-    from crm.shell.installation import layout, machine
-    from crm.shell.installation.placing import InstallationError
-
     shell, installation = shell_of(context), machine.this_installation()
     if not remove and installation.bin.parent == layout.HOME and machine.is_packaged():
         shell.say("nothing to do: the package has the units and links")

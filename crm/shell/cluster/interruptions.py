@@ -8,14 +8,11 @@ import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.error_text import text_of
 from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from crm.shell.shell import Shell
+lazy from crm.shell.shell import Shell
 
 
 @contextmanager

@@ -13,6 +13,9 @@ from crm.shell.cluster import nodes
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm import config as configuration
+lazy from crm.config.ports import INVITATION
+lazy from crm.shell.cluster import daemons, firewall, handover, secret_files, service
 
 
 @app.command()
@@ -37,9 +40,6 @@ def invite(
 
     Prints a token for it, waits, and hands over the configuration and the keys.
     """
-    from crm import config as configuration
-    from crm.shell.cluster import firewall, handover, service
-
     shell = shell_of(context)
     try:
         known = configuration.load(config)
@@ -76,8 +76,6 @@ def invite(
 
 def _has_joined(shell: Shell, node: str) -> bool:
     """Return whether the node has been a member before. If so, its old configuration must be replaced."""
-    from crm.shell.cluster import daemons
-
     return daemons.answers(shell.live) and node in nodes.configured(shell)
 
 
@@ -98,8 +96,6 @@ def _electorate(shell: Shell) -> dict[str, Any] | None:
 
     The new node needs this record at its first start.
     """
-    from crm.shell.cluster import daemons
-
     if not daemons.answers(shell.live):
         return None
     deadline = time.monotonic() + daemons.START_LIMIT_S
@@ -119,8 +115,6 @@ def _secrets(shell: Shell) -> dict[str, dict[str, str]]:
 
     Empty if the daemons do not run.
     """
-    from crm.shell.cluster import daemons, secret_files
-
     if not daemons.answers(shell.live):
         return {}
     found, missing = secret_files.read(shell.live.query_cib(), secret_files.by_daemon(shell.live))
@@ -130,8 +124,6 @@ def _secrets(shell: Shell) -> dict[str, dict[str, str]]:
 
 
 def _where(text: str) -> tuple[str, int]:
-    from crm.config.ports import INVITATION
-
     host, colon, port = text.rpartition(":")
     if colon and port.isdecimal() and (":" not in host or host.startswith("[")):
         return host.strip("[]"), int(port)

@@ -12,6 +12,13 @@ from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.admin.commands.nodes import Leave
+lazy from crm.admin.verbs import renaming
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.config.check import NODE_NAME
+lazy from crm.forecast.review.command import review
+lazy from crm.shell import changes
+lazy from crm.shell.commands import node as nodes
 
 MOVES: Final = "What runs there moves to other nodes."
 Force = Annotated[bool, typer.Option("--force", "-F", help="Do not ask before the node's services move.")]
@@ -71,8 +78,6 @@ def remove(
     force: Force = False,
 ) -> None:
     """Remove a node from the running cluster. Its resources move, it leaves the cluster, and the others forget it."""
-    from crm.shell.commands import node as nodes
-
     shell = shell_of(context)
     _check_known(shell, node)
     _check_other(shell, node, "remove")
@@ -104,9 +109,6 @@ def rename(
     force: Force = False,
 ) -> None:
     """Rename a node. Its resources move, it leaves the cluster, and it starts again with its new name."""
-    from crm.admin.verbs import renaming
-    from crm.shell import changes
-
     shell = shell_of(context)
     _check_known(shell, node)
     _check_new_name(shell, name)
@@ -143,11 +145,6 @@ def rename(
 
 def _cost(shell: Shell, node: str) -> str:
     """Return what the cluster loses while a node is away. Empty if nothing, or if it is not a member."""
-    from crm.admin.commands.nodes import Leave
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.forecast.review.command import review
-    from crm.shell import changes
-
     if not _is_member(shell, node):
         return ""
     # The votes change with the list of nodes, so the daemon judges the quorum.
@@ -190,8 +187,6 @@ def _say_absent(shell: Shell, absent: list[str] | None) -> None:
 
 def _check_new_name(shell: Shell, name: str) -> None:
     """Raise ShellError if no node can have this name. Commands check this before they ask for a confirmation."""
-    from crm.config.check import NODE_NAME
-
     if not NODE_NAME.fullmatch(name):
         raise ShellError(f"{name!r} cannot be the name of a node; expected letters, digits, '-', '_' and '.', up to 64")
     if name in connections.remote_nodes(shell.session.query_cib()):

@@ -6,15 +6,12 @@ once, so a node remembers the digest of the token with which it has joined.
 
 import hashlib
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from crm import config as configuration
+from crm.config import Config
 from crm.shell.cluster import setup
 from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from crm.config import Config
-    from crm.shell.cluster.handover import Token
+lazy from crm.shell.cluster.handover import Token
 
 
 def is_made(wanted: Config, place: Path) -> bool:

@@ -22,7 +22,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -33,14 +33,25 @@ from crm.cib.records import updates
 from crm.shell.cluster import rolling_state
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.cluster.rolling_steps import Progress, Step, ordered, resumed, take
-from crm.shell.session import ShellError
+from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
-
-if TYPE_CHECKING:
-    from crm.config import Config
-    from crm.shell.cluster.all_nodes import Host
-    from crm.shell.session import LiveSession
-    from messaging.wire.keyring import Keyring
+lazy from crm.admin.commands.costs import Client, Kind, Stance, sentences
+lazy from crm.admin.commands.nodes import Fence, Leave
+lazy from crm.admin.verbs import attributes, nodes
+lazy from crm.admin.verbs.replicas import catching_up
+lazy from crm.config import Config
+lazy from crm.forecast.review.command import review
+lazy from crm.health.codes import Code
+lazy from crm.health.row import InUpdate
+lazy from crm.health.status import updating
+lazy from crm.policy.values import truthy
+lazy from crm.shell import changes
+lazy from crm.shell.cluster import all_nodes, daemons, setup
+lazy from crm.shell.cluster.all_nodes import Host
+lazy from crm.shell.status import show
+lazy from messaging.errors import SetupError
+lazy from messaging.wire import keyring
+lazy from messaging.wire.keyring import Keyring
 
 PROGRESS: Final = "rolling-update.json"
 """File in STATE_DIR in which earlier versions kept the progress."""
@@ -78,8 +89,6 @@ def update(
 
     Stops at the first problem.
     """
-    from crm.shell.cluster import all_nodes, daemons
-
     shell = shell_of(context)
     force = force or shell.force
     if cancel and (resume or run or reboot or nodes):
@@ -171,9 +180,6 @@ def _cancel(shell: Shell, place: Path, held: Sequence[str], *, exists: bool) -> 
 
 
 def _keys(loaded: Config) -> Keyring:
-    from messaging.errors import SetupError
-    from messaging.wire import keyring
-
     try:
         return keyring.load(Path(loaded.key_file))
     except SetupError as error:
@@ -234,8 +240,6 @@ def read_progress(place: Path) -> Progress:
 
 def write_progress(place: Path, progress: Progress) -> None:
     """Write the progress in the form of earlier versions, from which `--resume` continues too."""
-    from crm.shell.cluster import setup
-
     setup.write_all([setup.File(place, json.dumps(asdict(progress)), 0o600)], force=True)
 
 
@@ -264,12 +268,6 @@ class Worker:
         self._warned: set[str] = set()
 
     def check(self, node: str) -> None:
-        from crm.admin.commands.costs import Client, Kind, Stance, sentences
-        from crm.admin.commands.nodes import Fence, Leave
-        from crm.admin.verbs.replicas import catching_up
-        from crm.forecast.review.command import review
-        from crm.shell import changes
-
         session = self._shell.live
         self._await_inspections()
         if troubles := self._troubles():
@@ -289,8 +287,6 @@ class Worker:
         self._shell.say(f"{node}: moving its services away")
 
     def leave(self, node: str) -> None:
-        from crm.admin.verbs.replicas import catching_up
-
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         target = self._shell.live.target
         promoted = catching_up.promoted_on(target, node)
@@ -334,9 +330,6 @@ class Worker:
         self._until(lambda: self.incarnation(node) not in (0, before), f"{node} has not come back")
 
     def finish(self, node: str) -> None:
-        from crm.admin.verbs import nodes
-        from crm.admin.verbs.replicas import catching_up
-
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         session = self._shell.live
         self.change(lambda: edit(session, lambda cib: updates.release(nodes.node_in(cib, node)), rolling_state.CLIENT))
@@ -351,17 +344,12 @@ class Worker:
 
     def adopt(self, node: str) -> None:
         """Replace the standby of an earlier version's update, which ends when the daemons restart."""
-        from crm.admin.verbs import attributes, nodes
-
         target = self._shell.live.target
         if attributes.get(target, attributes.transient(node, "standby")) == "on":
             self._hold(node)
             nodes.unset_until_restart(target, node, "standby")
 
     def _hold(self, node: str) -> None:
-        from crm.admin.verbs import attributes, nodes
-        from crm.policy.values import truthy
-
         target = self._shell.live.target
         edit(target, lambda cib: updates.hold(cib, nodes.node_in(cib, node)), rolling_state.CLIENT)
         if not truthy(attributes.get(target, attributes.transient(node, "standby"))):
@@ -379,10 +367,6 @@ class Worker:
 
     def _troubles(self) -> tuple[str, ...]:
         """Return the obstacles that are left when the cluster has come to rest."""
-        from crm.health.row import InUpdate
-        from crm.health.status import updating
-        from crm.shell.status import show
-
         session = self._shell.live
         deadline = time.monotonic() + min(SETTLE_S, self._timeout_s)
         while reactions := {each.row.update for each in updating.obstacles(show.get(session))}:
@@ -394,17 +378,12 @@ class Worker:
 
     def _await_inspections(self) -> None:
         """Wait until the cluster has checked what the update has done to the last node. A slow check is no problem."""
-        from crm.health.status import updating
-
         session = self._shell.live
         if occasion := updates.occasion(session.query_cib()):
             _holds(session, lambda: updating.is_inspected(session.call("status"), occasion), SETTLE_S)
 
     def _warn(self) -> None:
         """Print the warnings of health with which the update goes on, each once."""
-        from crm.health.codes import Code
-        from crm.shell.status import show
-
         found = (each for each in show.get(self._shell.live).verdict.problems if each.code is not Code.UPDATE_STOPPED)
         new = [each for each in found if each.id not in self._warned]  # A cause may have an age.
         self._warned |= {each.id for each in new}
@@ -413,8 +392,6 @@ class Worker:
 
     def _await_data(self, obstacle: Callable[[], str], state: str) -> None:
         """Wait until replicated data are ready. `state`: that of the node, for the error."""
-        from crm.admin.verbs.replicas import catching_up
-
         if left := catching_up.wait(obstacle, self._timeout_s, self._shell.say):
             advice = f"An update that has begun goes on with:  {program()} cluster update --resume"
             raise ShellError(f"{state}. After {self._timeout_s} s: {left} {advice}")
@@ -428,8 +405,6 @@ class Worker:
         return next((int(each["incarnation"]) for each in members if each["name"] == node), 0)
 
     def _sh(self, node: str, command: str) -> subprocess.CompletedProcess[bytes]:
-        from crm.shell.cluster import all_nodes
-
         if node == self._here:
             return subprocess.run(["/bin/sh", "-c", command], capture_output=True, check=False)
         return all_nodes.over_ssh(self._hosts[node], command, limit_s=self._timeout_s)
@@ -442,9 +417,6 @@ class Worker:
 
 def problems(session: LiveSession) -> tuple[str, ...]:
     """Return the reasons not to take a node away now, from the verdict of health."""
-    from crm.health.status import updating
-    from crm.shell.status import show
-
     return tuple(dict.fromkeys(each.cause for each in updating.obstacles(show.get(session))))
 
 

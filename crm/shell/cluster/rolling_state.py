@@ -13,22 +13,20 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+lazy from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.api.client import Client
 from crm.cib.records import updates
 from crm.cib.records.updates import Update
 from crm.shell.cluster.rolling_steps import Progress
 from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from messaging.wire.keyring import Key, Keyring
+lazy from messaging.wire.keyring import Key, Keyring
 
 CLIENT: Final = "crm cluster update"
 BEAT_S: Final = 2.0
@@ -46,8 +44,6 @@ def seal(command: str, keys: Keyring) -> str:
 
 def unseal(sealed: str, keys: Keyring) -> str:
     """Return the command of an update. Raise ShellError if no key of this node has sealed it."""
-    from cryptography.exceptions import InvalidTag
-
     if not sealed:
         return ""
     for key in keys.keys.values():
@@ -61,8 +57,6 @@ def unseal(sealed: str, keys: Keyring) -> str:
 
 
 def _cipher(key: Key) -> AESGCM:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     return AESGCM(key.derive(b"rolling update"))
 
 

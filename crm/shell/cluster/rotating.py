@@ -4,18 +4,18 @@ The certificates of remote nodes, guests and containers follow from the key. The
 be made. The cluster fences a machine to which it cannot connect again, so the command asks first.
 """
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from lxml import etree
 
 from crm.admin.verbs.target import edit
 from crm.cib import connections
 from crm.cib.records import certificates
 from crm.shell.cluster.level import app, program
 from crm.shell.shell import shell_of
-
-if TYPE_CHECKING:
-    from lxml import etree
+lazy from crm.policy.reasons.words import listed
+lazy from crm.shell.cluster import links
 
 
 @app.command("rotate-key")
@@ -26,8 +26,6 @@ def rotate_key(
     ] = False,
 ) -> None:
     """Replace the cluster's key on all nodes, without an outage. If it was interrupted, run it again to continue."""
-    from crm.shell.cluster import links
-
     shell = shell_of(context)
     cib = shell.live.query_cib()
     lost = cost(cib)
@@ -45,8 +43,6 @@ def rotate_key(
 
 def cost(cib: etree._Element) -> str:
     """Return a warning about the connected nodes that could not connect again with another key, or an empty text."""
-    from crm.policy.reasons.words import listed
-
     states = cib.iterfind("status/node_state[@remote_node='true'][@in_ccm='true']")
     names = sorted({str(state.get("uname")) for state in states}.intersection(connections.remote_nodes(cib)))
     if not names:

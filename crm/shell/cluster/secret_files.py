@@ -8,18 +8,15 @@ of the value.
 import hashlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml import etree
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.secrets import referred_to
 from crm.health.self_check.file_rights import SECRETS
 from crm.shell.cluster.setup import File
-from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from lxml import etree
-
-    from crm.shell.session import LiveSession
+from crm.shell.session import LiveSession, ShellError
 
 FOLDER: Final = SECRETS
 Secrets = dict[str, dict[str, str]]

@@ -9,6 +9,9 @@ from crm.shell.cluster.level import app
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+lazy from crm.shell import run_workflow
+lazy from crm.workflows.driver.plan import Work
+lazy from crm.workflows.serve_alone import work
 
 
 @app.command("serve-alone")
@@ -21,9 +24,6 @@ def serve_alone(
 
     Says what each service may lose, and asks once. You confirm that the other nodes are off.
     """
-    from crm.shell import run_workflow
-    from crm.workflows.driver.plan import Work
-    from crm.workflows.serve_alone import work
 
     class Dialog(run_workflow.Dialog):
         asks_about_edit = False

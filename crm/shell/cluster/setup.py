@@ -27,6 +27,7 @@ from messaging.errors import SetupError
 from messaging.tiebreak import qdisk
 from messaging.tiebreak.qdisk_blocks import Label
 from messaging.wire import keyring
+lazy from crm.shell.cluster import first_cib
 
 CONFIG: Final = "/etc/vigil/vigil.toml"
 
@@ -287,8 +288,6 @@ def init(
     else:
         files.append(File(wanted.keys, new_keys(), 0o600))
     if defaults:
-        from crm.shell.cluster import first_cib
-
         then = first_cib.written(config, then)
     write_all(files, force=force, then=then)
     return config

@@ -28,6 +28,13 @@ from crm.shell.cluster.interruptions import advising, enduring
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import LiveSession, ShellError, first_steps
 from crm.shell.shell import Shell, shell_of, wait_idle
+lazy from crm.admin.commands.costs import EVERYTHING
+lazy from crm.admin.commands.nodes import Leave
+lazy from crm.forecast.review import outcome
+lazy from crm.forecast.review.apply import apply, fresh_review
+lazy from crm.health.self_check import usable
+lazy from crm.shell import changes
+lazy from crm.shell.cluster import quorum, start_stop_all
 
 
 @app.command()
@@ -44,8 +51,6 @@ def start(
     """Start this node's daemons, and wait until they answer."""
     shell = shell_of(context)
     if everywhere:
-        from crm.shell.cluster import start_stop_all
-
         start_stop_all.start(shell, config)
         return
     session = LiveSession(run_dir_of(shell, config))
@@ -93,8 +98,6 @@ def restart(
     ] = False,
 ) -> None:
     """Let this node leave the cluster and join again. Starts the daemons if they do not run."""
-    from crm.health.self_check import usable
-
     if problems := usable.problems(load(config)):
         raise ShellError("this node could not start again, so it goes on", tuple(problems))
     shell = shell_of(context)
@@ -113,8 +116,6 @@ def cost_of_starting_alone(shell: Shell) -> str:
     Empty if there are other members, or if no other node has ever joined. A starting node does not know whether an
     absent node runs services, even if that node was stopped cleanly.
     """
-    from crm.shell.cluster import quorum
-
     if not answers(shell.live):
         return ""
     answer = shell.live.call("messaging.query", name="quorum")
@@ -142,8 +143,6 @@ def stop(
     Asks first if the other nodes would lose their quorum or a service.
     """
     if everywhere:
-        from crm.shell.cluster import start_stop_all
-
         start_stop_all.stop(shell_of(context), force=force)
         return
     leave(shell_of(context), force=force)
@@ -179,11 +178,6 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
 
 def _ask_to_leave(shell: Shell, *, force: bool) -> bool:
     """Print what will move away from this node, and ask its daemon to leave. Return False if the user declines."""
-    from crm.admin.commands.costs import EVERYTHING
-    from crm.admin.commands.nodes import Leave
-    from crm.forecast.review.apply import apply, fresh_review
-    from crm.shell import changes
-
     name = str(shell.live.call("status")["node"])
     command = Leave((name,))
     found = fresh_review(command, shell.live, measure=not (force or shell.force), tell=shell.warn)
@@ -225,8 +219,6 @@ def wait(
 
     A service that is down then gives a warning. For an exit code, use crm cluster health.
     """
-    from crm.forecast.review import outcome
-
     shell = shell_of(context)
     deadline = time.monotonic() + min(timeout_s, START_LIMIT_S)
     while not answers(shell.live) and are_started(shell.run_dir) and time.monotonic() < deadline:

@@ -5,17 +5,24 @@ fenced. The services stay stopped (`stop-all-resources`) until `start --all` fin
 """
 
 import time
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs import attributes
 from crm.shell.cluster import daemons, service
 from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import program
 from crm.shell.session import ShellError
-from crm.shell.shell import wait_idle
-
-if TYPE_CHECKING:
-    from crm.shell.shell import Shell
+from crm.shell.shell import Shell, wait_idle
+lazy from crm.admin.commands.cluster import StartAll
+lazy from crm.admin.commands.command import ANYBODY
+lazy from crm.admin.commands.nodes import Leave
+lazy from crm.admin.verbs import resources, unmanaged
+lazy from crm.forecast.review import outcome
+lazy from crm.forecast.review.command import review
+lazy from crm.health.status.headline import stopped_service
+lazy from crm.shell import changes
+lazy from crm.shell.cluster import all_nodes
+lazy from crm.shell.status import show
 
 OPTION: Final = "stop-all-resources"
 LIMIT_S: Final = 1800.0
@@ -28,10 +35,6 @@ def stop(shell: Shell, *, force: bool) -> None:
 
     Raise ShellError if a service does not stop; then all nodes stay.
     """
-    from crm.admin.commands.nodes import Leave
-    from crm.forecast.review.command import review
-    from crm.shell import changes
-
     session = shell.live
     about = session.call("status")
     members = [str(each["name"]) for each in (about.get("view") or {}).get("members", ())]
@@ -56,8 +59,6 @@ def stop(shell: Shell, *, force: bool) -> None:
 
 def _active(shell: Shell) -> list[str]:
     """Return the resources that still run, except unmanaged ones."""
-    from crm.admin.verbs import resources, unmanaged
-
     running = (
         (node, leaf) for node in resources.state_of(shell.session.target).nodes for leaf in unmanaged.services_on(node)
     )
@@ -72,14 +73,6 @@ def _active(shell: Shell) -> list[str]:
 
 def start(shell: Shell, config: str) -> None:
     """Start the daemons of all nodes (the others by ssh). Start the services when all nodes are online."""
-    from crm.admin.commands.cluster import StartAll
-    from crm.admin.commands.command import ANYBODY
-    from crm.forecast.review import outcome
-    from crm.forecast.review.command import review
-    from crm.health.status.headline import stopped_service
-    from crm.shell.cluster import all_nodes
-    from crm.shell.status import show
-
     others = all_nodes.hosts(config, (), with_this=False)
     if not daemons.await_answer(shell.live, daemons.running_processes(daemons.run_dir_of(shell, config))):
         daemons.bring_up(shell, config)

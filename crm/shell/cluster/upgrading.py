@@ -19,6 +19,10 @@ from crm.shell.cluster.level import app
 from crm.shell.records import policy_inputs
 from crm.shell.session import ShellError, first_steps
 from crm.shell.shell import Shell, shell_of
+lazy from agents.runner.paths import AgentPaths
+lazy from crm.admin.verbs.replicas import keepers
+lazy from crm.forecast.rehearsal import replay
+lazy from crm.shell.commands import events
 
 _ASKED: Final = re.compile(rb'<cib [^>]*?execution-date="(\d+)"')
 MAX_SHOWN: Final = 20
@@ -31,9 +35,6 @@ def renew_keepers(
     timeout_s: Annotated[int, typer.Option("--timeout", min=0, help="Seconds to wait for each keeper.")] = 120,
 ) -> None:
     """Replace the keepers of databases and folders on this node that are older than Vigil. No service restarts."""
-    from agents.runner.paths import AgentPaths
-    from crm.admin.verbs.replicas import keepers
-
     shell = shell_of(context)
     shell.need_cluster()
     folder = AgentPaths.from_environment(dict(os.environ, VIGIL_RUN_DIR=str(shell.run_dir)) if shell.run_dir else None)
@@ -60,8 +61,6 @@ def upgrade_check(
     ] = None,
 ) -> None:
     """Repeat past decisions with the newly installed version, before you start it. Exit code 1: a decision differs."""
-    from crm.forecast.rehearsal import replay
-
     shell = shell_of(context)
     records = replay.Records(_events(shell, tuple(events or ())))
     inputs = folder or policy_inputs.folder(shell)
@@ -98,8 +97,6 @@ def upgrade_check(
 
 
 def _events(shell: Shell, files: tuple[str, ...]) -> list[dict[str, object]]:
-    from crm.shell.commands import events
-
     asked = events.Asked(kinds=("transition",), limit=events.SEARCH_LIMIT, everything=True)
     if not files and not daemons.answers(shell.live):
         folder = _events_folder(shell)

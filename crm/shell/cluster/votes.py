@@ -3,7 +3,7 @@ administrator override it."""
 
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -12,9 +12,17 @@ from crm.shell.cluster.level import MARKS, app
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from messaging.quorum.forecast import Standing
+lazy from crm import config as configuration
+lazy from crm.admin.commands.cluster import UnblockQuorum
+lazy from crm.admin.commands.costs import EVERYTHING
+lazy from crm.admin.verbs import quorum as votes
+lazy from crm.admin.verbs.fence import fencing
+lazy from crm.admin.verbs.quorum import standing as votes_of
+lazy from crm.forecast.review.apply import apply
+lazy from crm.shell.cluster import quorum as words
+lazy from messaging.config import from_document
+lazy from messaging.quorum import forecast
+lazy from messaging.quorum.forecast import Standing
 
 AGREED_S: Final = 10.0
 POLL_S: Final = 0.1
@@ -43,10 +51,6 @@ def quorum(
 
     what-if: say what would happen in a failure. unblock: end wait_for_all.
     """
-    from crm.admin.verbs.fence import fencing
-    from crm.admin.verbs.quorum import standing as votes_of
-    from crm.shell.cluster import quorum as words
-
     shell = shell_of(context)
     question = words.Question(down, split, seeing, cold)
     match action:
@@ -85,10 +89,6 @@ def quorum(
 
 def _standing_of(config: str) -> tuple[Standing, dict[int, str]]:
     """Return the quorum state of a cluster with this configuration and all nodes online, and the names of the nodes."""
-    from crm import config as configuration
-    from messaging.config import from_document
-    from messaging.quorum import forecast
-
     try:
         loaded = from_document(configuration.load(config).to_document())
     except configuration.ConfigError as error:
@@ -103,12 +103,6 @@ def _unblock(shell: Shell) -> list[str]:
     The cluster waits because of `wait_for_all`. It also waits if one half fences nobody because its own network is
     down.
     """
-    from crm.admin.commands.cluster import UnblockQuorum
-    from crm.admin.commands.costs import EVERYTHING
-    from crm.admin.verbs import quorum as votes
-    from crm.forecast.review.apply import apply
-    from crm.shell.cluster import quorum as words
-
     answer: dict[str, Any] = shell.live.call("messaging.query", name="quorum")
     absent = words.away(answer)
     if answer.get("quorate"):
@@ -143,8 +137,6 @@ def _unblock(shell: Shell) -> list[str]:
 
 def _say_newest_state(shell: Shell, answer: dict[str, Any]) -> None:
     """Say whether an absent node may have newer data, before the administrator decides to go on without it."""
-    from crm.shell.cluster import quorum as words
-
     for line in words.newest_state(answer):
         shell.warn(line)
 
@@ -166,8 +158,6 @@ def expected_votes(
 ) -> None:
     """Set the expected votes of the running cluster, until absent nodes come back. Without quorum it needs --force."""
     shell = shell_of(context)
-    from crm.shell.cluster import quorum as words
-
     answer: dict[str, Any] = shell.live.call("messaging.query", name="quorum")
     danger, question = words.danger_of(answer, votes)
     if danger:

@@ -4,12 +4,11 @@ They hold for one run. Other preferences are environment variables (EDITOR, NO_C
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy import os
 
 from crm.shell.session import ShellError
-
-if TYPE_CHECKING:
-    from crm.shell.shell import Shell
+lazy from crm.shell.shell import Shell
 
 DISPLAYS: Final = ("plain", "color", "color-always", "uppercase")
 WITHOUT_EFFECT: Final = frozenset(
@@ -36,8 +35,6 @@ def apply(shell: Shell, given: Iterable[str], display: str) -> None:
         elif key in ("output", "display"):
             display = display or value
         elif key == "editor":
-            import os
-
             os.environ["VISUAL"] = value
         elif key not in WITHOUT_EFFECT and "." not in key:
             known = ", ".join(("wait", "force", "output", "editor"))

@@ -4,12 +4,12 @@ A section has the keyword as its heading. It begins with one sentence, then has 
 """
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from typer.core import TyperCommand
 
-if TYPE_CHECKING:
-    from crm.admin.manual.sections import Section
+lazy from crm.admin.manual import sections, terminal, topics
+lazy from crm.admin.manual.sections import Section
 
 PAGE: Final = "reference/configure-language"
 OLDER: Final = {"master": "ms", "collocation": "colocation", "user": "acl_target"}
@@ -24,8 +24,6 @@ class StatementCommand(TyperCommand):
         return section_of(str(self.name)).summary
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        from crm.admin.manual import terminal, topics
-
         # A reader of one section needs the command that shows another one.
         text = section_of(str(self.name)).body.replace("](#", f"]({PAGE.rpartition('/')[2]}.md#")
         formatter.write_usage(ctx.command_path, "...")
@@ -42,6 +40,4 @@ def syntax_of(keyword: str) -> str:
 
 @cache
 def _sections() -> dict[str, Section]:
-    from crm.admin.manual import sections, topics
-
     return {each.heading: each for each in sections.split(PAGE, topics.page_file(PAGE).read_text("utf-8"))}

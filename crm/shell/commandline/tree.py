@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
 from typing import Annotated, Any, Final
+lazy from importlib.metadata import version as version_of
 
 import typer
 
@@ -170,8 +171,6 @@ def root(
         shell.collecting &= level is not None and root_group().get_command(None, level).name == "configure"
     context.obj = shell
     if version:
-        from importlib.metadata import version as version_of
-
         print(f"vigil {version_of('vigil')}")
         raise typer.Exit
     if not shell.interactive:

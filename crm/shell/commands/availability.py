@@ -12,6 +12,7 @@ from crm.health.availability.report import months
 from crm.shell.commands.events import moment_ms
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+lazy from crm.shell.pages import availability as pages
 
 __all__ = ["app", "availability", "months"]
 
@@ -32,8 +33,6 @@ def availability(
     ] = None,
 ) -> None:
     """Show how long each service was down in each month, and why."""
-    from crm.shell.pages import availability as pages
-
     shell = shell_of(context)
     paths = list(file or ()) or ([shell.history_file] if shell.history_file else [])
     since_ms, until_ms = (max(1, moment_ms(text, time.time())) if text else 0 for text in (since, until))

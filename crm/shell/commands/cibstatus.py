@@ -21,6 +21,7 @@ from crm.shell import textfile
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError, shadow_session
 from crm.shell.shell import Shell, shell_of
+lazy from crm.cib.dates import parse_interval_ms
 
 app = make_level("cibstatus", "Show what the cluster would do in assumed situations.")
 
@@ -136,8 +137,6 @@ def _operation(cib: etree._Element, text: str, resource: str) -> tuple[str, int]
         return name, 0
     if given:
         return name, int(given) * 1000 if re.fullmatch(r"\d+", given) else 0
-    from crm.cib.dates import parse_interval_ms
-
     path = f"//primitive[@id={xml_quoted(resource)}]/operations/op[@name='monitor']/@interval"
     intervals = [parse_interval_ms(str(each)) or 0 for each in cib.xpath(path)]  # type: ignore[union-attr]
     return name, max(intervals, default=0)

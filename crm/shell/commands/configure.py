@@ -45,6 +45,11 @@ from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.forecast.review import drawing
+lazy from crm.forecast.review.command import Review
+lazy from crm.forecast.review.dependencies import Dependencies
+lazy from crm.shell.commands.node import refuse_if_there
+lazy from crm.shell.status.lookup import still_running
 
 app = make_level("configure", "Show and change the configuration.")
 WOULD_CHANGE: Final = 3
@@ -171,8 +176,6 @@ def apply(
 
 def _steps(edited: Configuration) -> list[dict[str, object]]:
     """Return what the cluster does because of an edit."""
-    from crm.forecast.review.command import Review
-
     plan = Review(edited.base, edited.root, thorough=True).plan
     return [] if plan is None else [asdict(each) for each in plan.steps]
 
@@ -261,16 +264,12 @@ def _refuse_nodes_at_work(shell: Shell, objects: list[str]) -> None:
 
     `crm node delete` does so, too.
     """
-    from crm.shell.commands.node import refuse_if_there
-
     for node in reading.current(shell).root.iterfind("configuration/nodes/node"):
         if node.get("uname") in objects and node.get("type") != "remote":
             refuse_if_there(shell, node.get("uname", ""))
 
 
 def _refuse_running(shell: Shell, objects: list[str]) -> None:
-    from crm.shell.status.lookup import still_running
-
     running = still_running(shell, objects)
     if running:
         raise ShellError(
@@ -506,9 +505,6 @@ def graph(
     ] = None,
 ) -> None:
     """Draw which resources depend on which: as text, for Graphviz, or as a picture."""
-    from crm.forecast.review import drawing
-    from crm.forecast.review.dependencies import Dependencies
-
     shell = shell_of(context)
     words = words or []
     given = list(words)
@@ -536,8 +532,6 @@ def graph(
 @app.command()
 def impact(context: typer.Context, name: Annotated[str, typer.Argument(metavar="OBJECT", help="A resource.")]) -> None:
     """Show which resources cannot run when a resource stops, and because of which constraints."""
-    from crm.forecast.review.dependencies import Dependencies
-
     shell = shell_of(context)
     found = Dependencies(reading.current(shell).root)
     if name not in found.needed and f"ticket {name}" not in found.needed:

@@ -9,6 +9,8 @@ from crm.shell import for_programs
 from crm.shell.for_programs import AsJson
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import shell_of
+lazy from crm.admin.commands.command import Author
+lazy from crm.workflows.drill import plan, procedure
 
 app = typer.Typer(add_completion=False)
 
@@ -42,9 +44,7 @@ def drill(
 
     Example: crm drill shop
     """
-    from crm.admin.commands.command import Author
     from crm.admin.editing.move_leases import here
-    from crm.workflows.drill import plan, procedure
 
     shell = shell_of(context)
     if shell.pending is not None and shell.pending.changed:

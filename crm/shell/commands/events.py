@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Annotated, Any, Final
 
 import typer
+lazy from rich.text import Text
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.nodes import why_unknown
@@ -18,6 +19,9 @@ from crm.admin.verbs.times import past
 from crm.core.events import files, follow, select, words
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.policy import service_parts  # The import is slow, and only --about needs it.
+lazy from crm.shell.status.render import wrapped
+lazy from crm.shell.status.show import make_console, style_for
 
 app = typer.Typer(add_completion=False)
 
@@ -165,8 +169,6 @@ def _reporters(nodes: list[str]) -> str:
 
 def _parts(shell: Shell, name: str) -> list[str]:
     """Return the ids of what a resource consists of: its members and its parts."""
-    from crm.policy import service_parts  # The import is slow, and only --about needs it.
-
     try:
         cib = shell.session.query_cib()
     except ApiError:  # The records are also of use while the CIB cannot be read.
@@ -268,11 +270,6 @@ class _Printer:
         sys.stdout.flush()  # A reader at the other end of a pipe waits for the line.
 
     def _show(self, records: list[dict[str, Any]]) -> None:
-        from rich.text import Text
-
-        from crm.shell.status.render import wrapped
-        from crm.shell.status.show import make_console, style_for
-
         console = make_console()
         # In a pipe each record is one line, however long it is.
         style = style_for(console) if sys.stdout.isatty() or os.environ.get("COLUMNS") else None

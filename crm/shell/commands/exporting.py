@@ -7,6 +7,9 @@ import typer
 
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+lazy from crm import config as configuration
+lazy from crm.cib import xml
+lazy from crm.workflows.migration.exporting import corosync_conf, pacemaker_cib
 
 app = typer.Typer(add_completion=False)
 
@@ -23,10 +26,6 @@ def export(
 
     Changes nothing here.
     """
-    from crm import config as configuration
-    from crm.cib import xml
-    from crm.workflows.migration.exporting import corosync_conf, pacemaker_cib
-
     shell = shell_of(context)
     try:
         text, lost = corosync_conf.render(configuration.load(config))

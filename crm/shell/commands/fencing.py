@@ -2,13 +2,15 @@
 
 import time
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated, Any, Final, cast
+from typing import Annotated, Any, Final, cast
 
 import typer
 
 from crm.admin.verbs import nodes
 from crm.admin.verbs.documents import FileTarget
 from crm.admin.verbs.fence import fencing as verbs
+from crm.admin.verbs.fence.fencing import NodeReview, Review
+from crm.admin.verbs.target import Target
 from crm.api.client import Client
 from crm.health.status.fence_notices import on_due_in_words
 from crm.shell import for_programs
@@ -16,10 +18,10 @@ from crm.shell.commandline.level import make_level
 from crm.shell.for_programs import AsJson
 from crm.shell.session import FileSession, ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.fence.fencing import NodeReview, Review
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.commands.nodes import Fence
+lazy from crm.forecast.review.command import review
+lazy from crm.shell import changes, fencing_setup, run_workflow
+lazy from crm.workflows.fencing import ways
 
 app = make_level("fencing", "Set up, check and test fencing, and show its history.")
 
@@ -57,9 +59,6 @@ def setup(
 
     Without WAY, it shows what can work here, and asks. For example:  crm fencing setup plug n1=10.0.0.11 n2=10.0.0.12
     """
-    from crm.shell import fencing_setup, run_workflow
-    from crm.workflows.fencing import ways
-
     shell = shell_of(context)
     with for_programs.only_json(as_json):
         request = ways.Request(
@@ -134,10 +133,6 @@ def test(
     force: Annotated[bool, typer.Option("--force", "-F", help="Do not ask.")] = False,
 ) -> None:
     """Really fence a node, and measure each step: confirmation, recovery of its resources, and the node's return."""
-    from crm.admin.commands.nodes import Fence
-    from crm.forecast.review.command import review
-    from crm.shell import changes
-
     shell = shell_of(context)
     if action not in ("reboot", "off"):
         raise ShellError(f"{action!r} is no action for a test; expected reboot or off")

@@ -17,6 +17,9 @@ from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.commandline.statement_help import OLDER
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+lazy from crm.admin.editing.grammar.lexer import XML
+lazy from crm.admin.editing.grammar.statements import READERS
+lazy from crm.admin.manual import index, search  # The help of a command needs no stemmer.
 
 MAX_COLUMNS: Final = 100
 MAX_HITS: Final = 5
@@ -53,9 +56,6 @@ def _statement_in(words: list[str]) -> list[str]:
     """Return the command for a statement's keyword alone. `node` and `alert` mean the levels of these names."""
     if len(words) != 1 or words[0] in LEVELS or words[0] in OLDER:
         return []
-    from crm.admin.editing.grammar.lexer import XML
-    from crm.admin.editing.grammar.statements import READERS
-
     return ["configure", *words] if words[0] in (*READERS, XML) else []
 
 
@@ -94,6 +94,4 @@ def _from_the_manual(question: str, width: int) -> str:
 
 
 def _search(question: str) -> list[Section]:
-    from crm.admin.manual import index, search  # The help of a command needs no stemmer.
-
     return search.search(index.of_the_manual(), question)

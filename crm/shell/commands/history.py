@@ -15,6 +15,10 @@ from crm.shell.commands import events
 from crm.shell.records import event_files, policy_inputs
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.admin.verbs import overview
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.policy.render.dot import dot_text
+lazy from crm.policy.schedule import schedule
 
 app = make_level("history", "Show past transitions and events of resources and nodes.")
 
@@ -242,9 +246,6 @@ def show(context: typer.Context, which: Input, what: Annotated[str, typer.Argume
     shell = shell_of(context)
     cib = policy_inputs.read(shell, which)
     if what == "status":
-        from crm.admin.verbs import overview
-        from crm.admin.verbs.documents import DocumentTarget
-
         shell.say("\n".join(overview.lines(DocumentTarget(cib, check=False))))
     else:
         shell.say(Configuration(cib).text(hide_secrets=True).rstrip("\n"))
@@ -253,9 +254,6 @@ def show(context: typer.Context, which: Input, what: Annotated[str, typer.Argume
 @app.command()
 def graph(context: typer.Context, which: Input) -> None:
     """Print the actions of a decision as a graph for Graphviz."""
-    from crm.policy.render.dot import dot_text
-    from crm.policy.schedule import schedule
-
     cib = policy_inputs.read(shell_of(context), which)
     recorded = cib.get("execution-date", "")
     transition = schedule(cib, int(recorded) if recorded.isdigit() else int(time.time()))

@@ -25,6 +25,7 @@ from crm.shell.lab.provider.faults import Fault
 from crm.shell.lab.provider.server import DIALECTS
 from crm.shell.lab.quorum_disk import QuorumDiskFault
 from crm.shell.lab.volatile_disk import DiskFault
+lazy from crm.shell.lab.demo import tour
 
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
 FORM_LIMIT_S = 60.0
@@ -478,8 +479,6 @@ def demo(
     keep: Annotated[bool, typer.Option(help="Leave the lab up at the end.")] = False,
 ) -> None:
     """Run a guided tour: a service survives the failure of its node."""
-    from crm.shell.lab.demo import tour
-
     raise typer.Exit(tour(isolation, keep=keep))
 
 

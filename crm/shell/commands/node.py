@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 from lxml import etree
@@ -22,15 +22,14 @@ from crm.cib import connections, xml
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
 from crm.forecast.review.apply import apply
-from crm.health.status.model import MAKE_SURE
+from crm.health.status.model import MAKE_SURE, NodeStatus
 from crm.shell.changes import carry_out, change, grave
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.shell.value_commands import Values, as_queried, run_attribute
-
-if TYPE_CHECKING:
-    from crm.health.status.model import NodeStatus
+lazy from crm.forecast.review.command import review
+lazy from crm.shell.status import show as status
 
 app = make_level("node", "Nodes: standby, maintenance, fencing, attributes.")
 
@@ -116,8 +115,6 @@ def fence(
     force: Force = False,
 ) -> None:
     """Fence a node with its fencing device (reboot, off or on), and wait for the confirmation."""
-    from crm.forecast.review.command import review
-
     shell = shell_of(context)
     if action not in ("reboot", "off", "on"):
         raise ShellError(f"{action!r} is no fencing action; expected reboot, off or on")
@@ -171,8 +168,6 @@ def list_nodes(
 @app.command()
 def show(context: typer.Context, node: Annotated[str | None, typer.Argument(metavar="[NODE]")] = None) -> None:
     """Show nodes with their attributes."""
-    from crm.shell.status import show as status
-
     shell = shell_of(context)
     current = status.get(shell.session)
     cib = shell.session.query_cib()

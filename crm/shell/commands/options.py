@@ -10,6 +10,7 @@ from crm.cib import options as known
 from crm.shell.commandline import replaced_commands
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.shell.pages import options_page
 
 app = typer.Typer(add_completion=False)
 
@@ -37,8 +38,6 @@ def options(
     """Explain options of the cluster (property), resources, clones, groups, operations and alerts."""
     shell = shell_of(context)
     if markdown:
-        from crm.shell.pages import options_page
-
         print(options_page.render(), end="")
         return
     given = list(words or ())

@@ -3,18 +3,25 @@
 import os
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
 
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
-
-if TYPE_CHECKING:
-    from crm.workflows.protect.data.request import DataRequest
-    from crm.workflows.protect.guests.request import GuestRequest
-    from crm.workflows.protect.request import ProtectRequest
+lazy from agents.services.guests.facts import CONTAINER, MACHINE
+lazy from crm.shell.fencing_setup import text_of
+lazy from crm.shell.run_workflow import Dialog, carry_out
+lazy from crm.workflows.protect import proposal
+lazy from crm.workflows.protect.access.request import AccessRequest
+lazy from crm.workflows.protect.compose import adopt as compose
+lazy from crm.workflows.protect.compose.request import UNKNOWN_UNIT, ComposeRequest
+lazy from crm.workflows.protect.data import adopt
+lazy from crm.workflows.protect.data.request import DataRequest
+lazy from crm.workflows.protect.folders.request import FolderRequest
+lazy from crm.workflows.protect.guests.request import GuestRequest
+lazy from crm.workflows.protect.request import NeedsRequest, ProtectRequest
 
 app = typer.Typer(add_completion=False)
 
@@ -158,14 +165,6 @@ def protect(
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
-    from agents.services.guests.facts import CONTAINER, MACHINE
-    from crm.shell.fencing_setup import text_of
-    from crm.workflows.protect.access.request import AccessRequest
-    from crm.workflows.protect.data.request import DataRequest
-    from crm.workflows.protect.folders.request import FolderRequest
-    from crm.workflows.protect.guests.request import GuestRequest
-    from crm.workflows.protect.request import NeedsRequest, ProtectRequest
-
     _refuse(
         (checks and no_check, "--check and --no-check contradict each other"),
         (ip and len(ip) > 1, _TWO_ADDRESSES),
@@ -205,8 +204,6 @@ def protect(
 
 def _with_project(folder: str, units: _Words, data: _Words) -> tuple[_Words, _Words]:
     """Return the units and the folders of a wish. A project stands for a unit, and its folder is the first one."""
-    from crm.workflows.protect.compose.request import UNKNOWN_UNIT
-
     return ([UNKNOWN_UNIT], [os.path.abspath(folder), *(data or ())]) if folder else (units, data)  # noqa: PTH100
 
 
@@ -234,13 +231,6 @@ def _fulfil(
     accepted: bool,
     is_project: bool,
 ) -> None:
-    from crm.shell.run_workflow import Dialog, carry_out
-    from crm.workflows.protect import proposal
-    from crm.workflows.protect.compose import adopt as compose
-    from crm.workflows.protect.compose.request import ComposeRequest
-    from crm.workflows.protect.data import adopt
-    from crm.workflows.protect.request import ProtectRequest
-
     plan = (
         partial(proposal.plan, wish=wish, data=data, accepted=accepted)
         if isinstance(wish, ProtectRequest)

@@ -4,21 +4,27 @@ to the services."""
 import json
 import sys
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from lxml import etree
 
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from lxml import etree
-
-    from crm.forecast.rehearsal.run import Question
+lazy from agents.runner.diagnosis.hints import package_of
+lazy from crm.admin.editing.configuration import Configuration, Mode
+lazy from crm.admin.editing.grammar import statements
+lazy from crm.admin.verbs import agents, nodes
+lazy from crm.forecast.rehearsal import assumed
+lazy from crm.forecast.rehearsal.inputs import of_cluster, of_file, with_deadtime
+lazy from crm.forecast.rehearsal.run import Question
+lazy from crm.forecast.review.problems import Use, of_configuration
+lazy from crm.shell.commandline.tree import script
+lazy from crm.shell.pages import rehearsal
+lazy from crm.shell.verification import as_advice
 
 app = typer.Typer(add_completion=False)
 
@@ -40,9 +46,6 @@ def rehearse(
 ) -> None:
     """Show what each single fault would do to the services. Exit code 1: a service is down, or would be."""
     from crm.forecast.rehearsal.run import rehearse
-    from crm.forecast.review.problems import Use, of_configuration
-    from crm.shell.pages import rehearsal
-    from crm.shell.verification import as_advice
 
     shell = shell_of(context)
     if half_dead and double:
@@ -71,8 +74,6 @@ def rehearse(
 
 
 def _question(shell: Shell, cib: etree._Element, *, double: bool) -> Question:
-    from crm.forecast.rehearsal.inputs import of_cluster, of_file, with_deadtime
-
     if not shell.session.live:
         return of_file(cib, double=double)
     return with_deadtime(shell.live, of_cluster(shell.live, cib, double=double))
@@ -83,10 +84,6 @@ def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
 
     Return a line for each missing agent. The missing agents of other nodes are known from their probes.
     """
-    from agents.runner.diagnosis.hints import package_of
-    from crm.admin.verbs import agents, nodes
-    from crm.forecast.rehearsal import assumed
-
     missing = agents.absent(cib) if shell.session.live and not shell.host else {}
     if not missing:
         return []
@@ -103,10 +100,6 @@ def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
 
 def _with(shell: Shell, cib: etree._Element, path: Path) -> etree._Element:
     """Return the CIB as it would be after `configure load update FILE`."""
-    from crm.admin.editing.configuration import Configuration, Mode
-    from crm.admin.editing.grammar import statements
-    from crm.shell.commandline.tree import script
-
     configuration = Configuration(cib)
     try:
         configuration.apply(statements.parse(script(str(path)), str(path)), Mode.UPDATE)

@@ -37,6 +37,12 @@ from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.shell.status import lookup
 from crm.shell.value_commands import Values, run_attribute
+lazy from crm.admin.verbs import overview
+lazy from crm.admin.verbs.constraints import relations
+lazy from crm.policy import service_parts
+lazy from crm.policy.schedule import schedule
+lazy from crm.shell.status import show
+lazy from crm.shell.status.render import render_resources
 
 app = make_level("resource", "Start, stop, move and watch resources.")
 
@@ -354,9 +360,6 @@ def status(
     context: typer.Context, resources: Annotated[list[str] | None, typer.Argument(metavar="[RESOURCE]...")] = None
 ) -> None:
     """Show all resources, or the named ones. A pipe gets the format of crmsh."""
-    from crm.shell.status import show
-    from crm.shell.status.render import render_resources
-
     shell = shell_of(context)
     if not sys.stdout.isatty():
         lines = [line for name in resources or () for line in _in_crmsh_words(shell, name)]
@@ -387,8 +390,6 @@ def _in_crmsh_words(shell: Shell, name: str) -> list[str]:
 
 def _listed(shell: Shell) -> list[str]:
     """Return the resources in the format of crm_resource --list."""
-    from crm.admin.verbs import overview
-
     shown = overview.view(inactive=True)
     return overview.lines(shell.session.target, replace(shown, sections=frozenset({"resources"})))
 
@@ -413,8 +414,6 @@ def list_resources(
 @app.command()
 def scores(context: typer.Context) -> None:
     """Show the scores of all resources on all nodes."""
-    from crm.policy.schedule import schedule
-
     shell = shell_of(context)
     transition = schedule(shell.session.query_cib(), int(time.time()), show_scores=True)
     for line in transition.assignment.score_lines:
@@ -446,8 +445,6 @@ def constraints(
     deep: Annotated[bool, typer.Option("--deep", help="Also show the constraints of colocated resources.")] = False,
 ) -> None:
     """Show the constraints that decide where a resource runs: locations, and colocations in both directions."""
-    from crm.admin.verbs.constraints import relations
-
     shell = shell_of(context)
     state = resources_now.state_of(shell.session.target)
     shell.say("\n".join(relations.lines(state, resource, deep=deep)) or f"there are no constraints of {resource}")
@@ -532,9 +529,6 @@ def failcount(
         raise ShellError(
             f"{action!r} is not known; expected show [NODE], set NODE COUNT [OP [INTERVAL]] or delete [NODE]"
         )
-    from crm.policy import service_parts
-    from crm.shell.status import show
-
     current = show.get(shell.session)
     lookup.find_in(current.resources, resource)
     meant, totals = service_parts.of(shell.session.query_cib(), resource), Counter[str]()

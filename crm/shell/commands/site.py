@@ -1,9 +1,10 @@
 """Implement `crm site`: manage tickets, which decide at which of several sites a service runs."""
 
 from datetime import datetime
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
+from lxml.etree import _Element
 
 from crm.admin.commands.cluster import ChangeTicket
 from crm.admin.verbs import tickets
@@ -12,9 +13,9 @@ from crm.shell import changes
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
+lazy from crm.admin.verbs import ticket_users
+lazy from crm.admin.verbs.resources import state_in
+lazy from crm.forecast.review.command import review
 
 app = make_level(
     "site", "Manage tickets. A ticket allows a service to run at this site, and only one site may hold it."
@@ -55,9 +56,6 @@ def _about(cib: _Element, ticket: tickets.Ticket) -> list[str]:
 
 def _warn_of_users(shell: Shell, name: str) -> None:
     """Warn if services still run that need a ticket which this site no longer holds."""
-    from crm.admin.verbs import ticket_users
-    from crm.admin.verbs.resources import state_in
-
     if warning := ticket_users.warnings(state_in(shell.session.query_cib())).get(name):
         shell.warn(f"warning: {warning}")
 
@@ -75,8 +73,6 @@ def ticket(
     """
     shell = shell_of(context)
     if action in _CHANGES:
-        from crm.forecast.review.command import review
-
         command = ChangeTicket(action, name)
         change = review(command, shell.session.target)
         accepted = changes.consent(shell, change, ask=action not in _ASKED)

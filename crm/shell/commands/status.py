@@ -2,18 +2,17 @@
 
 import os
 import sys
-from typing import TYPE_CHECKING, Annotated, Final
+from collections.abc import Sequence
+from typing import Annotated, Final
 
 import typer
 
 from crm.shell import run_tool
+from crm.shell.session import Session
 from crm.shell.shell import shell_of
 from crm.shell.status.text import WORDS
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from crm.shell.session import Session
+lazy from crm.admin.verbs.documents import FileTarget
+lazy from crm.shell.status import show, text
 
 app = typer.Typer(add_completion=False)
 MISUSE: Final = 2
@@ -51,8 +50,6 @@ def status(
 
     Options of crm_mon work, too, as in: crm status -rf
     """
-    from crm.shell.status import show, text
-
     session = shell_of(context).session
     if any(word.startswith("-") for word in words or ()):
         _as_crm_mon(session, words or ())
@@ -69,8 +66,6 @@ def status(
 
 def _as_crm_mon(session: Session, words: Sequence[str]) -> None:
     """Print what crm_mon prints with these options. Scripts pass them to `crm status`."""
-    from crm.admin.verbs.documents import FileTarget
-
     file = {"CIB_file": str(session.target.path)} if isinstance(session.target, FileTarget) else {}
     code = run_tool.run("crm_mon", ["-1", *(_OPTIONS.get(word, word) for word in words)], file)
     if code:

@@ -11,6 +11,12 @@ from agents.common.foreign_text import command_line
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
+lazy from agents.runner.host import StepError
+lazy from crm.admin.verbs import maintenance
+lazy from crm.admin.verbs.target import open_target
+lazy from crm.shell.takeover import closed_ports, keepalived, remotes, steps
+lazy from crm.shell.takeover import plan as planning
+lazy from crm.shell.takeover.commands import give_back, take
 
 app = make_level("takeover", "Take over from Pacemaker or keepalived without stopping a service.")
 
@@ -28,8 +34,6 @@ KEEPALIVED_CONF: Final = Path("/etc/keepalived/keepalived.conf")
 @contextmanager
 def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
     """Add the command that continues a step to its error message, if it fails or is interrupted."""
-    from agents.runner.host import StepError
-
     command = command_line(["crm", "takeover", step, *map(str, options)])
     try:
         yield
@@ -56,9 +60,6 @@ def plan(context: typer.Context, corosync_conf: Corosync = CONF, node: Addresses
 
     Changes nothing. Exit code 1: the cluster cannot be taken over.
     """
-    from crm.shell.takeover import closed_ports
-    from crm.shell.takeover import plan as planning
-
     shell = shell_of(context)
     made = planning.make(corosync_conf, node or ())
     running = {name: nodes for name, nodes in made.where.items() if nodes}
@@ -87,9 +88,6 @@ def detach(
     context: typer.Context, corosync_conf: Corosync = CONF, node: Addresses = None, folder: Folder = FOLDER
 ) -> None:
     """On one node: put the Pacemaker cluster into maintenance mode, and write the files for the other steps."""
-    from crm.shell.takeover import closed_ports, remotes, steps
-    from crm.shell.takeover import plan as planning
-
     shell = shell_of(context)
     with _repeatable("detach", *_given(corosync_conf, node, folder)):
         made = planning.make(corosync_conf, node or ())
@@ -117,8 +115,6 @@ def switch(
     folder: Folder = FOLDER,
 ) -> None:
     """On every node: stop Pacemaker and corosync, and start Vigil. The services continue."""
-    from crm.shell.takeover import steps
-
     shell = shell_of(context)
     with _repeatable("switch", *(("--as", name) if name else ()), *_given(CONF, None, folder)):
         steps.check_ports(shell, folder, name)
@@ -135,10 +131,6 @@ def switch(
 @app.command()
 def attach(context: typer.Context, folder: Folder = FOLDER) -> None:
     """On one node: load the configuration, find every service where it ran, and manage it from now on."""
-    from crm.admin.verbs import maintenance
-    from crm.admin.verbs.target import open_target
-    from crm.shell.takeover import steps
-
     shell = shell_of(context)
     options = _given(CONF, None, folder)
     with _repeatable("attach", *options):
@@ -165,8 +157,6 @@ def commands(
     undo: Annotated[bool, typer.Option("--back", help="Restore what was there before.")] = False,
 ) -> None:
     """Put Vigil's commands into /usr/sbin of this machine, where other programs look for Pacemaker's."""
-    from crm.shell.takeover.commands import give_back, take
-
     shell = shell_of(context)
     if shell.host:
         raise ShellError(f"this changes the machine on which you type it: log in to {shell.host}")
@@ -186,8 +176,6 @@ def from_keepalived(
     conf: Annotated[Path, typer.Option("--keepalived-conf", help="The file that runs here.")] = KEEPALIVED_CONF,
 ) -> None:
     """On each node in turn: replace keepalived by Vigil. The addresses stay where they are."""
-    from crm.shell.takeover import keepalived
-
     options = (["--as", name] if name else []) + ([] if conf == KEEPALIVED_CONF else ["--keepalived-conf", str(conf)])
     with _repeatable("keepalived", folder, *options):
         keepalived.switch(shell_of(context), folder, name, conf)
@@ -196,8 +184,6 @@ def from_keepalived(
 @app.command()
 def back(context: typer.Context, folder: Folder = FOLDER) -> None:
     """On every node: stop Vigil, and start Pacemaker or keepalived again. The services continue."""
-    from crm.shell.takeover import keepalived, remotes, steps
-
     shell = shell_of(context)
     with _repeatable("back", *_given(CONF, None, folder)):
         if keepalived.KEPT.is_dir():

@@ -7,6 +7,8 @@ import typer
 
 from crm.shell.for_programs import AsJson
 from crm.shell.shell import shell_of
+lazy from crm.shell.run_workflow import Dialog, carry_out
+lazy from crm.workflows.protect.compose import release
 
 app = typer.Typer(add_completion=False)
 
@@ -23,7 +25,4 @@ def unprotect(
 
     Its units are enabled on the node where they run. That node keeps the address until its next boot.
     """
-    from crm.shell.run_workflow import Dialog, carry_out
-    from crm.workflows.protect.compose import release
-
     carry_out(Dialog(shell_of(context)), partial(release.plan, name=name), as_json=as_json)

@@ -4,9 +4,10 @@ import bz2
 import re
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from lxml import etree
 
 from crm.admin.editing.grammar.resources import RESOURCE_TAGS
 from crm.shell import for_programs
@@ -14,11 +15,9 @@ from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of
-
-if TYPE_CHECKING:
-    from lxml import etree
-
-    from crm.forecast.why.answer import Answer
+lazy from crm.cib import xml
+lazy from crm.cib.dates import parse_date
+lazy from crm.forecast.why.answer import Answer, answer
 
 app = typer.Typer(add_completion=False)
 
@@ -42,8 +41,6 @@ def why(
 
     Shows the constraints and failures behind it, and what would change it.
     """
-    from crm.forecast.why.answer import Answer, answer
-
     shell = shell_of(context)
     with for_programs.only_json(as_json):
         cib, now = _past(shell, at) if at else (shell.session.query_cib(), int(time.time()))
@@ -94,8 +91,6 @@ def _unknown(cib: etree._Element, resource: str, node: str | None, name: str) ->
 
 def _past(shell: Shell, text: str) -> tuple[etree._Element, int]:
     """Return the input of the last decision before that time, and the time of the decision."""
-    from crm.cib import xml
-
     moment = _moment(text)
     folder = Path(shell.live.call("status")["cib"]["folder"]).parent / "pengine"
     # Each file is written right after its decision. The numbers in the names may start again, so they give no order.
@@ -116,8 +111,6 @@ def _moment(text: str) -> int:
 
     Times are in this machine's time zone.
     """
-    from crm.cib.dates import parse_date
-
     if re.fullmatch(r"\d{1,2}:\d\d(:\d\d)?", text):
         text = f"{time.strftime('%Y-%m-%d')} {text}"
     form = "%Y-%m-%d %H:%M:%S" if text.count(":") == 2 else "%Y-%m-%d %H:%M"

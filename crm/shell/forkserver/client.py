@@ -24,12 +24,10 @@ import _signal  # type: ignore[import-not-found] # the C module, as `_socket`: t
 import _socket
 import os
 import sys
+lazy from typing import Final, NoReturn
 
 from agents.common.ipc.socket_names import FORKSERVER_SOCKET
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final, NoReturn
+lazy from crm.shell.forkserver import commands
 
 MAGIC: Final = b"VIGIL1"
 PASSED_ON: Final = ("SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGCONT")
@@ -47,8 +45,6 @@ def main() -> NoReturn:
     """Run the command that the name of this program (`sys.argv[0]`) selects."""
     code = None if os.environ.get(NEVER_WARM) else ask(sys.argv)
     if code is None:
-        from crm.shell.forkserver import commands
-
         commands.main()
     os._exit(code)
 

@@ -3,11 +3,12 @@
 import gc
 import os
 import sys
+lazy from collections.abc import Sequence
+lazy from importlib import import_module
+lazy from typing import Final, NoReturn
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from typing import Final, NoReturn
+lazy from agents.common.process.dataclass_cache import kept
+lazy from agents.common.process.output import accept_every_character, open_missing, written
 
 COMMANDS: Final = {
     "crm": "crm.shell.main",
@@ -54,10 +55,6 @@ IO_ERROR: Final = 74
 
 def run(name: str) -> int:
     """Run the command with this name and the arguments in `sys.argv`. Return its exit code."""
-    from importlib import import_module
-
-    from agents.common.process.output import accept_every_character, open_missing, written
-
     module = COMMANDS.get(name)
     if module is None:
         sys.stderr.write(f"{name}: no command of Vigil is called so\n")
@@ -74,8 +71,6 @@ def main() -> NoReturn:
     name = os.path.basename(sys.argv[0])  # noqa: PTH119 - pathlib costs 10 ms
     try:
         if name in WITH_DATACLASSES:
-            from agents.common.process.dataclass_cache import kept
-
             with kept(METHODS, add=True):
                 sys.exit(run(name))
         sys.exit(run(name))

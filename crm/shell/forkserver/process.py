@@ -28,6 +28,7 @@ import time
 from importlib import import_module
 from itertools import islice
 from typing import Any, Final, NoReturn
+lazy import ctypes
 
 from agents import PACKAGES
 from agents.common.process.dataclass_cache import Methods
@@ -78,8 +79,6 @@ class Refused(Exception):
 
 def serve(listener: socket.socket) -> None:
     """Run commands for clients. Return when there was no request for `UNUSED_MS`."""
-    import ctypes
-
     libc = ctypes.CDLL(None)
     libc.prctl(15, b"vigil-warm", 0, 0, 0)  # PR_SET_NAME
     libc.prctl(1, signal.SIGKILL, 0, 0, 0)  # PR_SET_PDEATHSIG: the next crm has a process of its own

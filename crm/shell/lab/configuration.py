@@ -27,6 +27,8 @@ from crm.shell.lab.layout import (
 from messaging.arbiter import certificates
 from messaging.tiebreak import qdisk
 from messaging.wire import keyring
+lazy from crm.config import credentials
+lazy from crm.config.certificates import Role
 
 QDISK_LABEL = "lab"
 SECOND_PORT = 5416
@@ -72,9 +74,6 @@ def _write_credentials(lab: Lab) -> None:
     """Write the credentials that each remote machine needs to join the cluster."""
     if not lab.remotes:
         return
-    from crm.config import credentials
-    from crm.config.certificates import Role
-
     for remote in lab.remotes:
         lab.run_dir(remote).mkdir(parents=True)
         credentials.write(lab.credentials(remote), credentials.issue(lab.keys, remote, Role.REMOTE))

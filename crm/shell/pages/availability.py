@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, Final
 
+lazy from jinja2 import Environment
+
 from crm.health.availability.from_events import Row, Span, State
 from crm.health.availability.report import Answer as Answer
 from crm.health.availability.report import duration, length_of
@@ -65,8 +67,6 @@ def percent(row: Row) -> str:
 
 def html(answer: Answer, name: str) -> str:
     """Return a page that needs no other file."""
-    from jinja2 import Environment
-
     template = (importlib.resources.files("crm.shell.pages") / "availability.html.j2").read_text(encoding="utf-8")
     environment = Environment(autoescape=True, trim_blocks=True, lstrip_blocks=True)
     return environment.from_string(template).render(

@@ -4,6 +4,8 @@ import importlib.resources
 from collections.abc import Iterator
 from typing import Final
 
+lazy from jinja2 import Environment
+
 from crm.forecast.rehearsal.outcome import HARMLESS, ORDER, Effect, Outcome
 from crm.forecast.rehearsal.run import Rehearsal, Result, beyond_single
 
@@ -115,8 +117,6 @@ def seconds(milliseconds: int) -> str:
 
 def html(rehearsal: Rehearsal, name: str) -> str:
     """Return a self-contained page, with a row for each fault or pair and a column for each service."""
-    from jinja2 import Environment
-
     template = (importlib.resources.files("crm.shell.pages") / "rehearsal.html.j2").read_text(encoding="utf-8")
     environment = Environment(autoescape=True, trim_blocks=True, lstrip_blocks=True)
     return environment.from_string(template).render(

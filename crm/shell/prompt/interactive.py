@@ -4,7 +4,12 @@ import os
 import sys
 import threading
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from prompt_toolkit import PromptSession
+lazy from prompt_toolkit.history import FileHistory, History, InMemoryHistory
+lazy from prompt_toolkit.layout.processors import TabsProcessor
+lazy from prompt_toolkit.shortcuts import CompleteStyle
 
 from crm.shell import textfile
 from crm.shell.changes import counted
@@ -12,11 +17,8 @@ from crm.shell.prompt import lines
 from crm.shell.prompt.walker import Outcome, Walker, run_block, run_text
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
-
-if TYPE_CHECKING:
-    from prompt_toolkit import PromptSession
-
-    from crm.shell.prompt.keyboard import Keyboard
+lazy from crm.shell.prompt.keyboard import Keyboard
+lazy from crm.shell.prompt.lazy_completer import LazyCompleter
 
 HISTORY: Final = "~/.local/state/vigil/crm_history"
 
@@ -41,8 +43,6 @@ def begin(shell: Shell) -> int:
     except ShellError as error:
         print(f"crm: {error}", file=sys.stderr)
         return 1
-    from crm.shell.prompt.keyboard import Keyboard
-
     return loop(shell, path, Keyboard(sys.stdin))
 
 
@@ -53,13 +53,6 @@ def _prepare() -> None:
 
 def loop(shell: Shell, path: tuple[str, ...] = (), keyboard: Keyboard | None = None) -> int:
     """Ask for lines and run them, until `quit` or the end of input. Return the exit code."""
-    from prompt_toolkit import PromptSession
-    from prompt_toolkit.history import FileHistory, History, InMemoryHistory
-    from prompt_toolkit.layout.processors import TabsProcessor
-    from prompt_toolkit.shortcuts import CompleteStyle
-
-    from crm.shell.prompt.lazy_completer import LazyCompleter
-
     walker = Walker(shell, path)
     history: History = InMemoryHistory()
     file = Path(os.environ.get("CRM_HISTORY_FILE", HISTORY)).expanduser()

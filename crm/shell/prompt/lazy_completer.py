@@ -7,14 +7,13 @@ loop.
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion
 from prompt_toolkit.document import Document
 
-if TYPE_CHECKING:
-    from crm.shell.prompt.completion import ShellCompleter
-    from crm.shell.prompt.walker import Walker
+lazy from crm.shell.prompt.completion import ShellCompleter
+lazy from crm.shell.prompt.walker import Walker
 
 LIMIT_S: Final = 8.0
 """Maximum time in seconds that the user waits for completions. Later results are available at the next Tab."""
@@ -35,7 +34,5 @@ class LazyCompleter(Completer):
 
     def _find(self, document: Document, complete_event: CompleteEvent) -> list[Completion]:
         if self._completer is None:
-            from crm.shell.prompt.completion import ShellCompleter
-
             self._completer = ShellCompleter(self._walker)
         return list(self._completer.get_completions(document, complete_event))

@@ -20,6 +20,9 @@ from crm.shell.error_text import text_of
 from crm.shell.prompt import lines
 from crm.shell.session import Done, ShellError, only_reading
 from crm.shell.shell import Shell
+lazy from crm.shell import changes, loading
+lazy from crm.shell.commandline import tree
+lazy from crm.shell.commands.configure import is_statement
 
 UP: Final = ("up", "end", "back", "..", "cd ..")
 QUIT: Final = ("quit", "exit", "bye")
@@ -121,15 +124,11 @@ class Walker:
 
     def _statement_keyword(self, word: str) -> str:
         """Return the statement keyword that a word in the configure level stands for; "" if it is a command."""
-        from crm.shell.commands.configure import is_statement
-
         name = word if is_statement(word) else self._full_name(CONFIGURE, word)
         return name if name and is_statement(name) else ""
 
     def _statement(self, text: str) -> Outcome:
         """Apply statements. They have the quoting rules of the configure language, not those of a command line."""
-        from crm.shell import loading
-
         statements, problems = lexer.split(text)
         if problems:
             raise loading.language_error(problems)
@@ -150,8 +149,6 @@ class Walker:
         return "" if found is None else str(found.name)
 
     def _command(self, level: tuple[str, ...], words: list[str], *, at_once: bool = False) -> Outcome:
-        from crm.shell.commandline import tree
-
         if not words:
             return Outcome.GOOD
         if words[0] == "cd":
@@ -199,8 +196,6 @@ class Walker:
             if answer == "c":
                 return Outcome.FAILED
             if answer == "y":
-                from crm.shell import changes
-
                 changes.commit(self.shell)
             else:
                 self.shell.declined = True
@@ -213,8 +208,6 @@ class Walker:
         return {"y": "y", "yes": "y", "n": "n", "no": "n", None: "n"}.get(answer, "c")
 
     def _help(self, level: tuple[str, ...], words: list[str]) -> Outcome:
-        from crm.shell.commandline import tree
-
         path = level if not words or words[0] in getattr(resolve(level), "commands", ()) else ()
         code = tree.run(["help", *path, *words], self.shell)
         if not words:
@@ -257,8 +250,6 @@ def _advice(level: tuple[str, ...], word: str) -> str:
 
 def resolve(path: tuple[str, ...]) -> Any:
     """Return the command or level at a path, or None."""
-    from crm.shell.commandline import tree
-
     current = tree.root_group()
     for name in path:
         if not hasattr(current, "list_commands"):

@@ -5,6 +5,7 @@ import os
 import re
 from pathlib import Path
 from typing import Final
+lazy import json
 
 from lxml import etree
 
@@ -18,8 +19,6 @@ _NUMBER: Final = re.compile(r"pe-(?:input|warn|error)-(\d+)\.")
 
 def folder(shell: Shell) -> Path:
     """Return the folder of the inputs, from the daemon's resolved configuration, else the default."""
-    import json
-
     run_dir = shell.run_dir or os.environ.get("VIGIL_RUN_DIR") or "/run/vigil"
     try:
         resolved = json.loads((Path(run_dir) / "resolved.json").read_text(encoding="utf-8"))

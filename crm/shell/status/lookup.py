@@ -7,13 +7,12 @@ from crm.health.status.services import everything, first_down, health, wholes
 from crm.health.status.services import leaves as leaves
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
+lazy from crm.health.status.resources import Resources
+lazy from crm.shell.status import show
 
 
 def find(shell: Shell, resource: str) -> ResourceStatus:
     """Return the status of a resource. Raise ShellError if there is no such resource."""
-    from crm.health.status.resources import Resources
-    from crm.shell.status import show
-
     shown = show.get(shell.session).resources
     if any(item.id == resource for item in everything(shown)):
         return find_in((*wholes(shown), *shown), resource)
@@ -41,8 +40,6 @@ def warn_if_incomplete(shell: Shell, found: ResourceStatus) -> None:
 
 def still_running(shell: Shell, names: list[str]) -> dict[str, list[str]]:
     """Return the ids among `names` that belong to running resources, with the nodes of each."""
-    from crm.shell.status import show
-
     found: dict[str, list[str]] = {}
     for item in everything(show.get(shell.session).resources):
         if item.id in names and is_running(item):

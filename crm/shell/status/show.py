@@ -8,16 +8,18 @@ import time
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from rich.console import Console, Group
+lazy from rich.live import Live
+lazy from rich.text import Text
 
 from agents.common.ipc.errors import ApiError
 from crm.health.status.model import ClusterStatus
 from crm.health.status.read import read
 from crm.shell.session import LiveSession, Session, ShellError
 from crm.shell.status.render import ASCII, UNICODE, Style, render
-
-if TYPE_CHECKING:
-    from rich.console import Console
+lazy from crm.admin.verbs import container_logs
 
 PIPE_WIDTH: Final = 160
 """Width in columns if the output is no terminal."""
@@ -41,8 +43,6 @@ def get(session: Session, *, full: bool = False) -> ClusterStatus:
 
 
 def _add_logs(session: Session, status: ClusterStatus) -> ClusterStatus:
-    from crm.admin.verbs import container_logs
-
     names = [each.name for each in status.containers]
     places = {(each.service, each.node) for each in status.containers}
     logs = {place: container_logs.read(session.target, *place, names) for place in places}
@@ -58,8 +58,6 @@ def style_for(console: Console, *, full: bool = False) -> Style:
 
 
 def make_console() -> Console:
-    from rich.console import Console
-
     width = None if sys.stdout.isatty() or os.environ.get("COLUMNS") else PIPE_WIDTH
     return Console(width=width, highlight=False, soft_wrap=True)
 
@@ -83,10 +81,6 @@ def watch(session: Session, *, full: bool = False) -> None:
     """Draw the status again after each event of the cluster, until the user interrupts."""
     if not session.live:
         raise ShellError("a file does not change by itself; --watch needs a running cluster")
-    from rich.console import Group
-    from rich.live import Live
-    from rich.text import Text
-
     console = make_console()
     heard = threading.Event()
     listener = threading.Thread(target=_listen, args=(session, heard), daemon=True)

@@ -4,15 +4,24 @@ This format is used if the output is no terminal, and with the words of crmsh (`
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from html import escape
+lazy from importlib.metadata import version
+
+from lxml import etree
 
 from crm.shell.session import LiveSession, Session, ShellError
-
-if TYPE_CHECKING:
-    from lxml import etree
-
-    from crm.admin.verbs.overview.text import View
-    from crm.health.status.model import Notice
+lazy from crm.admin.verbs import migrations, overview
+lazy from crm.admin.verbs.overview.text import DEFAULT, SUMMARY, View, report
+lazy from crm.admin.verbs.resources import state_in, state_of
+lazy from crm.health.row import Level
+lazy from crm.health.status import containers, last_served
+lazy from crm.health.status.headline import shown_notices, stopped_service
+lazy from crm.health.status.model import Notice
+lazy from crm.health.status.verdict import absent, fencing_of, why_absent
+lazy from crm.policy.model import Primitive
+lazy from crm.policy.render.status import Detail
+lazy from crm.shell.status.show import get
 
 SWITCHES: Final[dict[str, dict[str, bool]]] = {
     "full": {"by_node": True, "tickets": True, "inactive": True, "failcounts": True, "timing": True},
@@ -34,8 +43,6 @@ WORDS: Final = (*SWITCHES, "simple", "xml", "html")
 
 def show(session: Session, words: Sequence[str] = ()) -> None:
     """Print the status. Without words the list includes stopped resources, as in crmsh."""
-    from crm.admin.verbs import overview
-
     for word in words:
         if word not in WORDS:
             raise ShellError(f"{word!r} is not known; expected {', '.join(WORDS)}")
@@ -51,9 +58,6 @@ def show(session: Session, words: Sequence[str] = ()) -> None:
 
 def _lines(session: Session, words: Sequence[str]) -> list[str]:
     """Return crm_mon's text. For a running cluster without words, add Vigil's headline and notices."""
-    from crm.admin.verbs.overview.text import report
-    from crm.admin.verbs.resources import state_in
-
     about: dict[str, Any] | None = session.overview() if isinstance(session, LiveSession) else None
     cib = session.query_cib()
     state = state_in(cib)
@@ -64,12 +68,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     )
     if about is None or words:
         return lines
-    from crm.admin.verbs import migrations
-    from crm.health.row import Level
-    from crm.health.status import containers, last_served
-    from crm.health.status.headline import shown_notices, stopped_service
     from crm.health.status.read import of_state
-    from crm.health.status.verdict import absent, fencing_of, why_absent
 
     status = of_state(state, cib, about)
     online = sum(node.state not in ("offline", "UNCLEAN", "pending") for node in status.nodes)
@@ -103,16 +102,11 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
 
 def _notice(notice: Notice) -> list[str]:
     """Return the lines of a notice: the sentence, and below it what to do. Only what needs attention has a "!"."""
-    from crm.health.row import Level
-
     mark = "-" if notice.level is Level.NOTICE else "!"
     return [f"  {mark} {notice.text}", *(f"    {line}" for line in notice.hint.splitlines())]
 
 
 def _view(words: Sequence[str], software: tuple[str, str]) -> View:
-    from crm.admin.verbs.overview.text import DEFAULT, SUMMARY, View
-    from crm.policy.render.status import Detail
-
     chosen = {"inactive": not words}
     for word in words:
         chosen |= SWITCHES.get(word, {})
@@ -139,17 +133,11 @@ def _software(cib: etree._Element, *, live: bool) -> tuple[str, str]:
         return "vigil", "unknown"
     if not live:
         return "unknown", "unknown"
-    from importlib.metadata import version
-
     return "vigil", version("vigil")
 
 
 def _simple(session: Session) -> str:
     """Return one line in the format that nagios reads."""
-    from crm.admin.verbs.resources import state_of
-    from crm.policy.model import Primitive
-    from crm.shell.status.show import get
-
     state = state_of(session.target)
     if state.dc_node is None:
         return "CLUSTER WARN: No DC"
@@ -165,8 +153,6 @@ def _simple(session: Session) -> str:
 
 
 def _page(lines: list[Any]) -> str:
-    from html import escape
-
     text = escape("\n".join(lines))
     return (
         f'<!DOCTYPE html>\n<html><head><meta charset="utf-8"><title>Cluster status</title></head>\n'

@@ -6,17 +6,15 @@ demote promoted ones.
 """
 
 from dataclasses import asdict, dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lxml import etree
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import attributes, tickets
+from crm.admin.verbs.target import Target
 from crm.cib.settings import Reader
 from crm.shell.takeover.watchdog import FREE
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 OF_A_MANAGER: Final = frozenset(("shutdown", "probe_complete", "terminate", "maintenance", FREE))
 """Attributes that a cluster manager uses only for itself."""

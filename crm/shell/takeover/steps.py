@@ -4,14 +4,14 @@ import json
 import shutil
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lxml import etree
 
 from agents.checks.port_probe import Answer
 from crm import config as configuration
 from crm.admin.editing.configuration import Mode
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import xml
 from crm.cib.settings import Reader
@@ -25,9 +25,6 @@ from crm.shell.shell import Shell, wait_idle
 from crm.shell.takeover import closed_ports, commands, pacemaker, remotes, runtime_state, sbd, watchdog
 from crm.shell.takeover.plan import Plan, changes, where
 from crm.shell.takeover.runtime_state import RuntimeState
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 RAN: Final = "ran.json"
 STATE: Final = "state.json"

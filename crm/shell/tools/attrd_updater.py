@@ -6,19 +6,13 @@ never has it.
 """
 
 import sys
+lazy from typing import Final
 
 from crm.admin.verbs import attributes
 from crm.admin.verbs.xmltext import element
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import attribute_node, connect, milliseconds
-from crm.shell.tools.command import Failure, Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, attribute_node, connect, milliseconds
+from crm.shell.tools.command import Failure, Given, Table, only_command, run, usage
 
 NAME: Final = "attrd_updater"
 PURPOSE: Final = "query and update node attributes"

@@ -6,20 +6,18 @@ The result of a query is printed unchanged.
 
 import os
 import sys
+lazy from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.xmltext import elements
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import connect, query, schema_named
-from crm.shell.tools.command import Failure, Given, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any, Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect, query, schema_named
+from crm.shell.tools.command import Failure, Given, Table, run, usage
+lazy from crm.api.users import groups_of
+lazy from crm.cib import acl, compressed, operations, patchset, xml
+lazy from crm.shell.tools import access_shown
+lazy from crm.shell.tools.access_shown import FORMS
 
 NAME: Final = "cibadmin"
 PURPOSE: Final = "query and edit the cluster's configuration"
@@ -92,8 +90,6 @@ def work(given: Given) -> int:
 
 
 def _without_cluster(command: str, given: Given) -> int:
-    from crm.cib import patchset, xml
-
     if command == "empty":
         print(xml.to_text(xml.empty(schema=schema_named(next(iter(given.rest), "")))), end="")
         return exits.OK
@@ -121,8 +117,6 @@ def _query(cluster: Cluster, given: Given) -> int:
     answer = cluster.call("cib.query", xpath=given.get("xpath"), scope=_scope(given), user=user)
     text = str(answer["xml"])
     if given.has("node-path") and given.has("xpath"):
-        from crm.cib import xml
-
         document = xml.parse(cluster.call("cib.query", user=user)["xml"])
         text = "".join(f"{xml.path_of(found)}\n" for found in xml.xpath(document, given.text("xpath")))
     elif given.has("no-children"):
@@ -132,8 +126,6 @@ def _query(cluster: Cluster, given: Given) -> int:
 
 
 def _without_children(text: str) -> str:
-    from crm.cib import xml
-
     root = xml.parse_fragment(text)
     for found in list(root) if root.tag == "xpath-query" else [root]:
         for child in list(found):
@@ -146,8 +138,6 @@ def _check_show_access(command: str, given: Given) -> None:
         usage("--show-access goes with --query and --user")
     if not given.has("user"):
         usage("The supplied command requires -U user specified.")
-    from crm.shell.tools.access_shown import FORMS
-
     form = given.text("show-access")
     if form and form not in FORMS:
         usage(f"Unrecognized value for --show-access: '{form}'; expected {', '.join(FORMS)}")
@@ -158,10 +148,6 @@ def _show_access(cluster: Cluster, given: Given) -> int:
 
     This command evaluates the lists on the whole CIB, so it needs permission to read all of it.
     """
-    from crm.api.users import groups_of
-    from crm.cib import acl, operations, xml
-    from crm.shell.tools import access_shown
-
     user, form = given.text("user"), given.text("show-access")
     document = xml.parse(cluster.call("cib.query")["xml"])
     if user in acl.UNRESTRICTED:
@@ -217,8 +203,6 @@ def _is_section(text: str, scope: str | None) -> bool:
     """Return whether the XML is the section itself. Its modification creates it, if the CIB lacks it."""
     if scope is None or f"<{scope}" not in text:
         return False
-    from crm.cib import xml
-
     try:
         return xml.parse_fragment(text).tag == scope
     except xml.CibSyntaxError:
@@ -227,8 +211,6 @@ def _is_section(text: str, scope: str | None) -> bool:
 
 def _of_section(text: str, scope: str | None) -> str:
     """Return the part of a whole `<cib>` that belongs to the section. Other XML is returned unchanged."""
-    from crm.cib import xml
-
     if scope is None:
         return text
     try:
@@ -250,8 +232,6 @@ def _keep_from_emptying(cluster: Cluster, text: str, given: Given) -> None:
     """
     if given.has("xpath") or _scope(given) not in (None, "configuration") or "<primitive" in text or "<bundle" in text:
         return
-    from crm.cib import xml
-
     try:
         root = xml.parse_fragment(text)
     except xml.CibSyntaxError:
@@ -286,8 +266,6 @@ def _decoded(data: bytes, source: str, size: int = 0) -> str:
     if max(size, len(data)) > _MAX_BYTES:
         raise Failure(f"{source} is larger than {_MAX_BYTES // 1024**2} MiB, which no CIB is", exits.DATAERR)
     if data[:1] in (b"B", b"\x1f", b"\xfd"):
-        from crm.cib import compressed
-
         try:
             data = compressed.expand(data, _MAX_BYTES)
         except ValueError as error:
@@ -298,8 +276,6 @@ def _decoded(data: bytes, source: str, size: int = 0) -> str:
         text = ""
     if text and "encoding=" not in text[:100]:
         return text
-    from crm.cib import xml
-
     try:
         return xml.to_text(xml.parse_fragment(data, source=source), pretty=False)
     except xml.CibSyntaxError as error:

@@ -1,15 +1,13 @@
 """`cibsecret`: keeps passwords of resources out of the CIB."""
 
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs import secrets
 from crm.shell.tools import exits
 from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run, usage
+lazy from agents.common import secret_input
 
 NAME: Final = "cibsecret"
 PURPOSE: Final = """manage sensitive information in Pacemaker CIB
@@ -65,8 +63,6 @@ def work(given: Given) -> int:
 
 
 def _from_input(name: str) -> str:
-    from agents.common import secret_input
-
     try:
         return secret_input.read(name)
     except ValueError as error:

@@ -2,6 +2,7 @@
 
 import sys
 
+from crm.admin.verbs.target import Target as Cluster
 from crm.admin.verbs.target import attribute_node as attribute_node
 from crm.admin.verbs.target import cib_file as cib_file
 from crm.admin.verbs.target import local_node as local_node
@@ -9,10 +10,8 @@ from crm.admin.verbs.target import open_target as connect
 from crm.admin.verbs.target import query as query
 from crm.shell.tools import exits
 from crm.shell.tools.command import Failure, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target as Cluster
+lazy from agents.common import durations
+lazy from crm.cib import compressed, schema, xml
 
 __all__ = (
     "Cluster",
@@ -29,8 +28,6 @@ __all__ = (
 
 def standard_input() -> bytes:
     """Return the XML from standard input, without its compression. Raise Failure if it is damaged, or an archive."""
-    from crm.cib import compressed, xml
-
     data = sys.stdin.buffer.read(xml.MAX_BYTES + 1)
     try:
         return compressed.expand(data, xml.MAX_BYTES)
@@ -40,8 +37,6 @@ def standard_input() -> bytes:
 
 def schema_named(name: str) -> str:
     """Return the schema for an empty CIB: the named one, or else the default. Raise Failure if the name is invalid."""
-    from crm.cib import schema, xml
-
     if not name:
         return schema.for_clients()
     try:
@@ -56,8 +51,6 @@ def milliseconds(text: str, option: str) -> int:
 
     A valid one is a number (of seconds) with an optional unit, or an ISO 8601 duration.
     """
-    from agents.common import durations
-
     found = durations.milliseconds(text)
     if found is None:
         usage(f"{option}: {text!r} is no time, expected a number with an optional unit (ms, s, min, h)")

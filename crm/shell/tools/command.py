@@ -19,6 +19,9 @@ import sys
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.tools import exits
+lazy from crm.admin.verbs.overview import html
+lazy from crm.admin.verbs.xmltext import element, escape
+lazy from crm.shell.tools import versions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -247,9 +250,6 @@ def run(
 
 
 def _version(name: str, given: Given) -> int:
-    from crm.admin.verbs.xmltext import element
-    from crm.shell.tools import versions
-
     print(versions.text(name))
     given.answer(element("version", versions.attributes()))
     return exits.OK
@@ -314,8 +314,6 @@ class _quotation:
         sys.stdout = self.text
 
     def __exit__(self, *reason: object) -> None:
-        from crm.admin.verbs.xmltext import escape
-
         sys.stdout = self.before
         if self.given.form == "html":
             with _destination(self.given):
@@ -327,8 +325,6 @@ class _quotation:
 
 def as_page(lines: list[str], given: Given, title: str, refresh_s: float = 0) -> str:
     """Return lines of text as a web page, as the options of `HTML` say."""
-    from crm.admin.verbs.overview import html
-
     title = given.get("html-title") or title
     text = html.page(lines, title=title, stylesheet=given.text("html-stylesheet"), refresh_s=refresh_s)
     return f"Content-Type: text/html\n\n{text}" if given.has("html-cgi", "web-cgi") else text
@@ -340,8 +336,6 @@ def _quoted(word: str) -> str:
 
 def _framed(request: str, answers: list[str], code: int, problem: str) -> str:
     """Return an answer as XML: its elements in Pacemaker's `<pacemaker-result>`, with the exit code and the error."""
-    from crm.admin.verbs.xmltext import element, escape
-
     lines = [f'<pacemaker-result api-version="{API_VERSION}" request="{escape(request)}">']
     for each in answers:
         as_it_is = "<![CDATA[" in each or "<output " in each

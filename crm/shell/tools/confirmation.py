@@ -7,19 +7,18 @@ it loads the commands only when it needs them.
 
 import os
 import sys
+lazy from collections.abc import Callable
+lazy from typing import Final
 
 from crm.shell.tools import exits
-from crm.shell.tools.command import Failure
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Final
-
-    from crm.admin.commands.command import Command
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given, Row
-
+from crm.shell.tools.command import Failure, Given, Row
+lazy from crm.admin.commands.command import Author, Command, Edit
+lazy from crm.admin.commands.costs import EVERYTHING, Client, Refused, Stance, sentences
+lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.admin.verbs.values import CLIENT
+lazy from crm.forecast.review.apply import apply
+lazy from crm.forecast.review.command import review
+lazy from crm.shell.tools.cluster import Cluster
 
 FORCE: Final[Row] = ("", "force", "", "")
 """The row of `--force`. It has no help, so that abbreviations of Pacemaker's options, such as `--f`, stay unique."""
@@ -30,18 +29,10 @@ def carry_out[T](given: Given, cluster: Cluster, command: Command[T], *, for_age
 
     `for_agents`: agents and handlers depend on this call, so it is only reviewed at a terminal.
     """
-    from crm.admin.commands.command import Author
-    from crm.admin.commands.costs import EVERYTHING, Client, Refused, Stance, sentences
-    from crm.admin.verbs.documents import DocumentTarget
-    from crm.admin.verbs.values import CLIENT
-    from crm.forecast.review.apply import apply
-
     try:
         if given.has("force") or isinstance(cluster, DocumentTarget):  # A change of a file or a shadow stops nothing.
             accepted = EVERYTHING
         elif _may_ask(given):
-            from crm.forecast.review.command import review
-
             found = review(command, cluster, thorough=True)
             found.refuse(Client.TOOL.kinds(Stance.REFUSES))
             for each in found.problems(Client.TOOL.kinds(Stance.WARNS)):
@@ -61,8 +52,6 @@ def change[T](given: Given, cluster: Cluster, verb: Callable[[Cluster], T]) -> T
     """Change a value, as `carry_out` does with `for_agents`. Without a terminal, this loads no further module."""
     if not _may_ask(given):
         return verb(cluster)
-    from crm.admin.commands.command import Edit
-
     return carry_out(given, cluster, Edit(verb))
 
 

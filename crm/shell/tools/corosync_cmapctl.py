@@ -4,15 +4,12 @@ These are the members, and whether the cluster still waits for nodes (`wait_for_
 """
 
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs import quorum
+from crm.admin.verbs.quorum import Quorum
 from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Failure, Given, run
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.quorum import Quorum
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run
 
 NAME: Final = "corosync-cmapctl"
 PURPOSE: Final = "members and quorum as keys and values"

@@ -2,16 +2,13 @@
 
 import sys
 import time
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import quorum
+from crm.admin.verbs.quorum import Quorum
 from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.quorum import Quorum
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Given, Table, run, usage
 
 NAME: Final = "corosync-quorumtool"
 PURPOSE: Final = "display the votes of the cluster, and change how many are expected"

@@ -9,20 +9,18 @@ where Pacemaker's tools would store it, with the same id.
 
 import os
 import sys
+lazy import re
+lazy from typing import Final
 
 from crm.admin.verbs import attributes
 from crm.admin.verbs.attributes import Place
 from crm.admin.verbs.xmltext import element
 from crm.shell.tools import confirmation, exits
-from crm.shell.tools.cluster import attribute_node, connect
-from crm.shell.tools.command import Failure, Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, attribute_node, connect
+from crm.shell.tools.command import Failure, Given, Table, only_command, run, usage
+lazy from crm.admin.verbs.fence.fence_reach import without_device
+lazy from crm.admin.verbs.target import read
+lazy from crm.shell.tools import optionlist
 
 NAME: Final = "crm_attribute"
 PURPOSE: Final = "query and update cluster options and node attributes"
@@ -109,8 +107,6 @@ def work(given: Given) -> int:
     for name in [name for name in given.order if name in _ALIASES]:
         given.add(_ALIASES[name], given.values[name][-1])
     if given.has("list-options"):
-        from crm.shell.tools import optionlist
-
         return optionlist.show(given, optionlist.CLUSTER)
     command = only_command(given, COMMANDS, "query")
     cluster = connect()
@@ -165,9 +161,6 @@ def print_values(found: list[tuple[str, str]], scope: str, given: Given, pair_id
 
 def warn_without_device(cluster: Cluster) -> None:
     """Warn if the cluster now needs a fence device, and has none: it starts no resource until then."""
-    from crm.admin.verbs.fence.fence_reach import without_device
-    from crm.admin.verbs.target import read
-
     root = read(cluster)
     services = [each for each in root.iterfind("configuration/resources//primitive") if each.get("class") != "stonith"]
     if services and without_device(root):
@@ -183,8 +176,6 @@ def deleted(pairs: list[dict[str, str]], place: Place, quiet: bool) -> None:
 
 def matching(cluster: Cluster, place: Place, command: str, given: Given) -> int:
     """Query or change all attributes whose name matches a pattern."""
-    import re
-
     try:
         pattern = re.compile(given.text("pattern"))
     except re.error as error:

@@ -4,16 +4,14 @@ Exit codes: 0 when both are the same, 1 when they differ.
 """
 
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from crm.cib import patchset, xml
 from crm.shell.tools import exits
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run, usage
+lazy from crm.shell.tools.cluster import standard_input
 
 NAME: Final = "crm_diff"
 PURPOSE: Final = "compare two Pacemaker configurations, or apply such a difference as a patch"
@@ -62,8 +60,6 @@ def _read(given: Given, file: str, text: str, which: str) -> _Element:
         if path is None:
             return xml.parse_fragment(given.text(text))
         if path == "-":
-            from crm.shell.tools.cluster import standard_input
-
             return xml.parse_fragment(standard_input(), source="standard input")
         return xml.parse_fragment(xml.read(path), source=path)
     except (OSError, xml.CibSyntaxError) as error:

@@ -3,14 +3,11 @@
 import errno
 import os
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs.xmltext import element
 from crm.shell.tools import exits
-from crm.shell.tools.command import Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Given, Table, run, usage
 
 NAME: Final = "crm_error"
 PURPOSE: Final = "display name or description of a Pacemaker error code"

@@ -5,18 +5,12 @@ Deleting the count also clears the failures in the history, like `crm_resource -
 """
 
 import sys
+lazy from typing import Final
 
 from crm.admin.verbs import attributes
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import connect, local_node, milliseconds
-from crm.shell.tools.command import Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect, local_node, milliseconds
+from crm.shell.tools.command import Given, Table, only_command, run, usage
 
 NAME: Final = "crm_failcount"
 PURPOSE: Final = "query or delete resource fail counts"

@@ -1,15 +1,10 @@
 """`crm_master`: the older name of `crm_attribute --promotion`, which many agents still call."""
 
 import sys
+lazy from typing import Final
 
 from crm.shell.tools import confirmation, crm_attribute
-from crm.shell.tools.command import Given, run
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Given, Table, run
 
 NAME: Final = "crm_master"
 PURPOSE: Final = "query, update, or delete a resource's promotion score (use crm_attribute --promotion)"

@@ -7,7 +7,7 @@ import sys
 import time
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -21,13 +21,9 @@ from crm.cib import xml
 from crm.policy.model import ClusterState, Primitive
 from crm.policy.render.status import Detail
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import cib_file, connect, milliseconds
-from crm.shell.tools.command import HTML, Failure, Given, as_page, run, usage
+from crm.shell.tools.cluster import Cluster, cib_file, connect, milliseconds
+from crm.shell.tools.command import HTML, Failure, Given, Table, as_page, run, usage
 from crm.shell.tools.monitor_tasks import Watcher, to_the_background
-
-if TYPE_CHECKING:
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
 
 NAME: Final = "crm_mon"
 PURPOSE: Final = "provide a summary of the cluster's current state"

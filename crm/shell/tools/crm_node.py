@@ -2,19 +2,14 @@
 
 import os
 import sys
+lazy from typing import Any, Final
 
 from crm.admin.verbs.target import ON_NODE
 from crm.admin.verbs.xmltext import element
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Failure, Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any, Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect
+from crm.shell.tools.command import Failure, Given, Table, only_command, run, usage
+lazy from crm.admin.verbs import nodes
 
 NAME: Final = "crm_node"
 PURPOSE: Final = "display low-level node information"
@@ -91,8 +86,6 @@ def _name_for(known: dict[str, Any], identity: str) -> str:
 
 
 def _remove(cluster: Cluster, given: Given) -> None:
-    from crm.admin.verbs import nodes
-
     name = given.text("remove")
     if not given.has("force"):
         nodes.check_removable(cluster, name)

@@ -10,17 +10,14 @@ import tarfile
 import tempfile
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs import report
 from crm.admin.verbs.times import past
 from crm.cib.dates import parse_date
 from crm.shell.tools import exits, versions
 from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run, usage
 
 NAME: Final = "crm_report"
 PURPOSE: Final = "create archive of everything needed when reporting cluster problems"

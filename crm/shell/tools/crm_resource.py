@@ -6,19 +6,14 @@ on demand.
 
 import sys
 from importlib import import_module
+lazy from collections.abc import Callable
+lazy from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Failure, Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect
+from crm.shell.tools.command import Failure, Given, Table, only_command, run, usage
+lazy from crm.shell.tools import optionlist
 
 NAME: Final = "crm_resource"
 PURPOSE: Final = "perform tasks related to cluster resources"
@@ -157,8 +152,6 @@ def work(given: Given) -> int:
     for name in [name for name in given.order if name in _ALIASES]:
         given.add(_ALIASES[name], given.values[name][-1])
     if given.has("list-options"):
-        from crm.shell.tools import optionlist
-
         return optionlist.show(given, optionlist.RESOURCE)
     command = only_command(given, CHOICES, "list")
     value = given.text(command)

@@ -6,9 +6,10 @@ expired, 111 not yet in effect.
 
 import sys
 import time
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+lazy from lxml.etree import _Element
 
 from crm.admin.verbs.target import read
 from crm.admin.verbs.xmltext import element
@@ -16,12 +17,7 @@ from crm.cib import xml
 from crm.cib.dates import SPEC_UNITS, add_duration, matches_spec, parse_date
 from crm.shell.tools import exits
 from crm.shell.tools.cluster import connect, standard_input
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run, usage
 
 NAME: Final = "crm_rule"
 PURPOSE: Final = "evaluate rules from the Pacemaker configuration"

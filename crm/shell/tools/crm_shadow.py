@@ -7,26 +7,22 @@ import os
 import shlex
 import subprocess
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from crm.admin.verbs import shadows
 from crm.admin.verbs.documents import FileTarget
 from crm.admin.verbs.problems import VerbError
-from crm.admin.verbs.target import ENV_FILE, read
+from crm.admin.verbs.target import ENV_FILE, Target, read
 from crm.admin.verbs.xmltext import element
 from crm.api.client import Client, acting_user
 from crm.api.shadows import ENV_SHADOW, chosen
 from crm.cib import difference, patchset, xml
 from crm.shell.tools import exits
 from crm.shell.tools.cluster import schema_named
-from crm.shell.tools.command import Failure, Given, only_command, run
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, only_command, run
 
 NAME: Final = "crm_shadow"
 PURPOSE: Final = "perform configuration changes in a sandbox"

@@ -12,8 +12,12 @@ import io
 import os
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
+
+lazy from lxml import etree
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -21,14 +25,17 @@ from crm.api import shadows
 from crm.shell.tools import exits, versions
 from crm.shell.tools.cluster import connect, standard_input
 from crm.shell.tools.command import Failure
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from lxml.etree import _Element
-
-    from crm.policy.inject import OperationSpec
-    from crm.policy.schedule import Transition
+lazy from crm.admin.verbs.overview.text import View, report
+lazy from crm.cib import xml
+lazy from crm.policy import inject
+lazy from crm.policy.inject import OperationSpec
+lazy from crm.policy.render import simulation
+lazy from crm.policy.render.dot import dot_text
+lazy from crm.policy.schedule import Transition, schedule
+lazy from crm.policy.simulate import execute
+lazy from crm.policy.state import effective_now, unpack
+lazy from crm.policy.values import parse_boolean
+lazy from crm.shell.tools.simulate_xml import Answer
 
 EX_OK, EX_USAGE, EX_DATAERR, EX_NOINPUT, EX_UNAVAILABLE, EX_SOFTWARE = 0, 64, 65, 66, 69, 70
 
@@ -172,8 +179,6 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _read_cib(options: argparse.Namespace) -> _Element:
-    from crm.cib import xml
-
     source = None if options.live_check else options.xml_file
     try:
         if options.xml_pipe or source == "-":
@@ -203,9 +208,6 @@ def _live_cib() -> bytes:
 
 def _inject(cib: _Element, options: argparse.Namespace, now: int) -> list[str]:
     """Apply the synthetic events in Pacemaker's order. Return the lines that report them."""
-    from crm.policy import inject
-    from crm.policy.values import parse_boolean
-
     lines: list[str] = []
     try:
         for name, text in (("-q/--quorum", options.quorum), ("-w/--watchdog", options.watchdog)):
@@ -233,8 +235,6 @@ def _inject(cib: _Element, options: argparse.Namespace, now: int) -> list[str]:
 
 
 def _failures(options: argparse.Namespace) -> tuple[OperationSpec, ...]:
-    from crm.policy import inject
-
     try:
         return tuple(inject.parse_spec(text) for text in options.op_fail)
     except inject.InjectionError as error:
@@ -280,9 +280,6 @@ def _run(options: argparse.Namespace) -> int:
     if cib.tag != "cib":
         raise Failure(f"the root element is <{cib.tag}>, expected <cib>", EX_DATAERR)
 
-    from crm.policy.render import simulation
-    from crm.policy.state import effective_now
-
     now, source = effective_now(cib, options.set_datetime, int(time.time()))
     if options.set_datetime is not None and source != "argument":
         raise Failure(f"'{options.set_datetime}' is not a date and time in ISO 8601", EX_USAGE)
@@ -308,11 +305,6 @@ def _run(options: argparse.Namespace) -> int:
 def _run_for_programs(options: argparse.Namespace, request: list[str]) -> int:
     """Run the simulation and print the answer as XML."""
     cib, failures = _read_cib(options), _failures(options)
-    from crm.policy.schedule import schedule
-    from crm.policy.simulate import execute
-    from crm.policy.state import effective_now, unpack
-    from crm.shell.tools.simulate_xml import Answer
-
     now, _ = effective_now(cib, options.set_datetime, int(time.time()))
     answer = Answer(request)
     answer.add_status(unpack(cib, now), more=_more_sections(options))
@@ -351,9 +343,6 @@ def _schedule(
     failures: tuple[OperationSpec, ...],
     progress: _Progress,
 ) -> int:
-    from crm.policy.render import simulation
-    from crm.policy.schedule import schedule
-
     progress.say("Scheduling")
     # Others may read the output for a file, so passwords are hidden. The output for the live cluster is complete.
     transition = schedule(
@@ -369,8 +358,6 @@ def _schedule(
     _save_transition(options, transition)
     status = EX_OK
     if options.simulate or options.in_place:
-        from crm.policy.simulate import execute
-
         execution = execute(cib, transition, int(time.time()), failures, report=progress.executed)
         progress.say("Reading the new status")
         if not options.quiet:
@@ -403,9 +390,6 @@ def _more_status(options: argparse.Namespace, cib: _Element, now: int) -> list[s
     """Return the sections of `crm_mon` that options add to the status."""
     if not (sections := _more_sections(options)):
         return []
-    from crm.admin.verbs.overview.text import View, report
-    from crm.policy.state import unpack
-
     lines = report(unpack(cib, now), View(sections))
     return [*(f"  * {line}" if line[:1].isalpha() else f"  {line}".rstrip() for line in lines), ""]
 
@@ -414,8 +398,6 @@ def _save_transition(options: argparse.Namespace, transition: Transition) -> Non
     if options.save_graph is not None:
         _save(options.save_graph, transition.to_xml().encode())
     if options.save_dotfile is not None:
-        from crm.policy.render.dot import dot_text
-
         _save(options.save_dotfile, dot_text(transition, options.all_actions, options.verbose > 0).encode())
 
 
@@ -447,18 +429,12 @@ def _scores(options: argparse.Namespace, scores: list[str], utilization: list[st
 
 
 def _document(cib: _Element) -> bytes:
-    from lxml import etree
-
     etree.indent(cib)
     return etree.tostring(cib) + b"\n"
 
 
 def _profile(directory: Path, repeat: int) -> int:
     """Schedule every file of a directory and print how long it took."""
-    from crm.cib import xml
-    from crm.policy.schedule import schedule
-    from crm.policy.state import effective_now
-
     if not directory.is_dir():
         raise Failure(f"'{directory}' is not a directory", EX_NOINPUT)
     status = EX_OK

@@ -1,19 +1,13 @@
 """`crm_standby`: queries, sets or clears the standby mode of a node."""
 
 import sys
+lazy from typing import Final
 
 from crm.admin.verbs import attributes
 from crm.admin.verbs.attributes import Place
 from crm.shell.tools import confirmation, crm_attribute, exits
-from crm.shell.tools.cluster import connect, local_node
-from crm.shell.tools.command import Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect, local_node
+from crm.shell.tools.command import Given, Table, only_command, run, usage
 
 NAME: Final = "crm_standby"
 PURPOSE: Final = "query, enable, or disable standby mode for a node"

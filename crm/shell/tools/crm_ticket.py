@@ -3,7 +3,7 @@ booth.
 """
 
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs import tickets
 from crm.admin.verbs.tickets import Ticket
@@ -11,12 +11,8 @@ from crm.admin.verbs.times import moment
 from crm.admin.verbs.xmltext import element
 from crm.cib.values import TRUE
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect
+from crm.shell.tools.command import Failure, Given, Table, run, usage
 
 NAME: Final = "crm_ticket"
 PURPOSE: Final = "query and change which tickets this site has"

@@ -6,15 +6,14 @@ this command with -VV, and prints them as errors.
 
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.api.client import acting_user
 from crm.shell.tools import exits
 from crm.shell.tools.cluster import cib_file, connect, standard_input
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run, usage
+lazy from crm.cib import xml
+lazy from crm.forecast.review import problems
 
 NAME: Final = "crm_verify"
 PURPOSE: Final = "check a configuration for errors"
@@ -34,9 +33,6 @@ _EVERYTHING: Final = 3
 
 def work(given: Given) -> int:
     text, source = _text(given)
-    from crm.cib import xml
-    from crm.forecast.review import problems
-
     try:
         document = xml.parse_fragment(text, source=source)
     except xml.CibSyntaxError as error:
@@ -59,8 +55,6 @@ def work(given: Given) -> int:
 
 
 def _text(given: Given) -> tuple[str | bytes, str]:
-    from crm.cib import xml
-
     if given.has("xml-text"):
         return given.text("xml-text"), "XML"
     if given.has("xml-pipe"):

@@ -2,6 +2,7 @@
 
 import sys
 import time
+lazy from typing import Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -9,15 +10,9 @@ from crm.admin.verbs.target import read
 from crm.admin.verbs.xmltext import element
 from crm.api.node_names import spelled
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import connect, milliseconds
-from crm.shell.tools.command import Failure, Given, only_command, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Table
+from crm.shell.tools.cluster import Cluster, connect, milliseconds
+from crm.shell.tools.command import Failure, Given, Table, only_command, run, usage
+lazy from crm.cib import connections
 
 NAME: Final = "crmadmin"
 PURPOSE: Final = "query the cluster's controllers"
@@ -83,8 +78,6 @@ def _nodes(cluster: Cluster, given: Given) -> int:
 
 def _known(cluster: Cluster) -> list[tuple[str, str, str]]:
     """Return type, name and id of all nodes. As in Pacemaker, the containers of bundles do not count."""
-    from crm.cib import connections
-
     cib = read(cluster)
     members = (each for each in cib.iterfind("configuration/nodes/node") if each.get("type") != "remote")
     agents = list(connections.agents(cib))

@@ -5,12 +5,10 @@ Scripts and agents distinguish a missing object (105) from a missing connection 
 has its exit code here, in one place.
 """
 
+lazy from typing import Final
+
 from agents.common.ipc import errors
 from crm.admin.verbs import problems
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
 
 OK: Final = 0
 ERROR: Final = 1

@@ -3,15 +3,12 @@
 import sys
 import time
 from datetime import UTC, datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs.times import amounts, shifted
 from crm.cib.dates import offset_of, parse_date
 from crm.shell.tools import exits
-from crm.shell.tools.command import Failure, Given, run, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.command import Table
+from crm.shell.tools.command import Failure, Given, Table, run, usage
 
 NAME: Final = "iso8601"
 PURPOSE: Final = "Display and parse ISO 8601 dates and times"

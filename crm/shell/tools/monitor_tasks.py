@@ -8,18 +8,16 @@ first look reports nothing. Alerts (docs/guide/alerts.md) do the same without de
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from lxml.etree import _Element
 
 from agents.types import ExecStatus, OcfCode
 from crm.cib.history import read_entry
 from crm.shell.tools import exits
 from crm.shell.tools.command import Failure
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from lxml.etree import _Element
 
 
 class Watcher:

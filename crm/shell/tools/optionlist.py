@@ -1,17 +1,14 @@
 """`--list-options`: lists all options as text, or as XML in the format of an agent's metadata."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.verbs.xmltext import around, element, escape
 from crm.cib import options, values
+from crm.cib.options import Option
+from crm.cib.values import Type
 from crm.shell.tools import exits
-from crm.shell.tools.command import usage
-
-if TYPE_CHECKING:
-    from crm.cib.options import Option
-    from crm.cib.values import Type
-    from crm.shell.tools.command import Given
+from crm.shell.tools.command import Given, usage
 
 CLUSTER: Final = {"cluster": ("cluster-options", "Pacemaker cluster options", options.CLUSTER_PROPERTIES)}
 RESOURCE: Final = {

@@ -4,18 +4,15 @@ It starts nothing, since `vigild` is the daemon. `--shutdown` makes this node le
 """
 
 import sys
+from typing import Final
 
 from crm.admin.verbs.xmltext import element
 from crm.shell.tools import confirmation, exits
 from crm.shell.tools.cluster import connect, local_node
-from crm.shell.tools.command import Failure, Given, run
+from crm.shell.tools.command import Failure, Given, Table, run
 from crm.shell.tools.versions import FEATURE_SET, FEATURES, LIKE, text
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
-    from crm.shell.tools.command import Table
+lazy from crm.admin.commands.nodes import Leave
+lazy from crm.admin.verbs import attributes
 
 NAME: Final = "pacemakerd"
 PURPOSE: Final = "tell the version of the cluster manager, or shut it down on this machine"
@@ -37,14 +34,10 @@ def work(given: Given) -> int:
         given.answer(element("pacemakerd", fields, f"\n  <features>{features}\n  </features>\n"))
         return exits.OK
     if given.has("shutdown"):
-        from crm.admin.commands.nodes import Leave
-
         cluster = connect()
         confirmation.carry_out(given, cluster, Leave((local_node(cluster),)), for_agents=True)
         return exits.OK
     if given.has("standby"):
-        from crm.admin.verbs import attributes
-
         cluster = connect()
         place = attributes.permanent(local_node(cluster), "standby")
         confirmation.change(given, cluster, lambda target: attributes.put(target, place, "on"))

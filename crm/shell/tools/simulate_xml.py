@@ -3,18 +3,17 @@
 import re
 import sys
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
 from crm.admin.verbs.overview import xmlform
+from crm.policy.model import ClusterState
 from crm.policy.values import ROLE_NAMES
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
-    from crm.policy.render.summary import Change
-    from crm.policy.schedule import Transition
-    from crm.policy.simulate import Execution
+lazy from crm.policy.render.summary import Change
+lazy from crm.policy.schedule import Transition
+lazy from crm.policy.simulate import Execution
+lazy from crm.shell.tools import exits
 
 _RESOURCE: Final = re.compile(r"Resource action:\s+(\S+)\s+([^=\s]+)(?:=(\d+))? on (\S+)")
 _PSEUDO: Final = re.compile(r"Pseudo action:\s+(\S+)(?: on (\S+))?")
@@ -101,8 +100,6 @@ class Answer:
                 etree.SubElement(part, "fencing_action", target=match[1], op=match[2])
 
     def print(self, code: int) -> None:
-        from crm.shell.tools import exits
-
         etree.SubElement(self._root, "status", code=str(code), message=exits.words(code))
         sys.stdout.write(etree.tostring(self._root, pretty_print=True, encoding="unicode"))
 

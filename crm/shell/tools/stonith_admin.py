@@ -8,21 +8,24 @@ the configuration.
 import os
 import sys
 import time
+from collections.abc import Mapping
+from typing import Any, Final
 
 from crm.admin.verbs.xmltext import element, escape
 from crm.api.node_names import spelled
 from crm.cib.dates import parse_interval_ms
 from crm.shell.tools import confirmation, exits
-from crm.shell.tools.cluster import connect
-from crm.shell.tools.command import HTML, Failure, run, usage
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any, Final
-
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given, Table
+from crm.shell.tools.cluster import Cluster, connect
+from crm.shell.tools.command import HTML, Failure, Given, Table, run, usage
+lazy from agents.types import ExecStatus
+lazy from crm.admin.commands.nodes import Fence
+lazy from crm.admin.verbs import agents
+lazy from crm.admin.verbs.agents import parse
+lazy from crm.admin.verbs.nodes import spelled_in, why_unknown
+lazy from crm.admin.verbs.overview.words import fencing_sentence
+lazy from crm.admin.verbs.run_agent import validate_device
+lazy from crm.admin.verbs.target import read
+lazy from crm.shell.tools.resources.installed import described
 
 NAME: Final = "stonith_admin"
 PURPOSE: Final = "fence nodes and look at fencing"
@@ -113,8 +116,6 @@ def _on_cluster(command: str, given: Given) -> int:
             tolerance_ms = parse_interval_ms(given.get("tolerance", "0"))
             if tolerance_ms is None:
                 usage(f"--tolerance: expected a time such as 30 or 5min, not '{given.text('tolerance')}'")
-            from crm.admin.commands.nodes import Fence
-
             fence = Fence(subject, _FENCE[command], 1000 * delay_s, tolerance_ms)
             confirmation.carry_out(given, cluster, fence, for_agents=True)
         case "confirm":
@@ -186,15 +187,11 @@ def _parameters(given: Given) -> dict[str, str]:
 
 
 def _on_agents(command: str, given: Given) -> int:
-    from crm.admin.verbs import agents
-
     if command == "list-installed":
         _list(given, agents.names("stonith"), "device", "fence device", "installed ")
         return exits.OK
     name = given.text("agent")
     if command == "metadata":
-        from crm.shell.tools.resources.installed import described
-
         text = described(f"stonith:{name}")
         print(text)
         given.answer(element("metadata", {}, escape(text, inside=True)))
@@ -204,10 +201,6 @@ def _on_agents(command: str, given: Given) -> int:
 
 def _validate(name: str, parameters: dict[str, str], given: Given) -> int:
     """Check parameters with the agent's own `validate-all`."""
-    from agents.types import ExecStatus
-    from crm.admin.verbs.agents import parse
-    from crm.admin.verbs.run_agent import validate_device
-
     result = validate_device(parse(f"stonith:{name}"), parameters)
     if result.status is ExecStatus.NOT_INSTALLED:
         raise Failure(f"Agent {name} not found", exits.NOSUCH)
@@ -248,9 +241,6 @@ def _records_of(cluster: Cluster, node: str, given: Given) -> list[dict[str, Any
     node = spelled(node, (record["target"] for record in records))
     found = [record for record in records if record["target"] == node]
     if not found and not given.has("quiet"):
-        from crm.admin.verbs.nodes import spelled_in, why_unknown
-        from crm.admin.verbs.target import read
-
         cib = read(cluster)
         if unknown := why_unknown(cib, spelled_in(cib, node)):
             print(f"{NAME}: warning: {unknown}", file=sys.stderr)
@@ -284,8 +274,6 @@ def _history(cluster: Cluster, wanted: str, given: Given) -> None:
     if not given.has("verbose"):
         last = {record["target"]: record for record in records if record["outcome"] == "done"}
         records = [record for record in records if record is last.get(record["target"])]
-    from crm.admin.verbs.overview.words import fencing_sentence
-
     for record in records:
         print((record["ended"] or record["began"]) if quiet else fencing_sentence(record))
     summary = f"{len(records)} event{'' if len(records) == 1 else 's'} found"

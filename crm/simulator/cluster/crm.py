@@ -34,6 +34,7 @@ from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.partial_decisions import ComparedChanges
 from crm.simulator.cluster.probes import PROGRAMS, SimulatedProbes
 from messaging.client import AttachRefused, MessagingClient
+lazy from crm.simulator.swarm import Mode
 
 if TYPE_CHECKING:
     from crm.core.remote_link.channel import Stream
@@ -161,8 +162,6 @@ class SimulatedPolicy(PolicyClient):
 
 
 def settings_of(world: ClusterWorld, box: Box) -> DaemonSettings:
-    from crm.simulator.swarm import Mode
-
     ids = range(1, world.swarm.size + 1)
     both = world.swarm.mode in (Mode.TWO_NODE, Mode.PING)
     votes = world.cluster_swarm.messaging.votes

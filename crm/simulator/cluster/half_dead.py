@@ -14,7 +14,7 @@ Then several faults come and go together, beside crashes. Only the checkers of a
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import fields, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.cib.records.node_faults import OPTION
 from crm.simulator.clock import Violation
@@ -24,9 +24,7 @@ from crm.simulator.cluster.dice import Dice
 from crm.simulator.cluster.probes import Hardware
 from crm.simulator.cluster.swarm import ClusterSwarm, draw_faultless
 from crm.simulator.swarm import Mode
-
-if TYPE_CHECKING:
-    from crm.simulator.cluster.world import ClusterWorld
+lazy from crm.simulator.cluster.world import ClusterWorld
 
 TRIES: Final = 1000
 APPLICATION: Final = "shop-app"

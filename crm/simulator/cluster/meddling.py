@@ -15,7 +15,9 @@ monitor that vanish outside maintenance.
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.operations import Kind, Operation
 from crm.cib.records import reprobes
@@ -30,12 +32,8 @@ from crm.simulator.clock import Violation
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.dice import Dice
 from crm.simulator.cluster.swarm import ClusterSwarm, draw_faultless
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.simulator.cluster.clients import Clients
-    from crm.simulator.cluster.world import ClusterWorld
+lazy from crm.simulator.cluster.clients import Clients
+lazy from crm.simulator.cluster.world import ClusterWorld
 
 DEEDS: Final = 4
 ROUND_MS: Final = 10_000

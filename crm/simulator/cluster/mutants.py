@@ -37,6 +37,7 @@ from crm.health.status import verdict
 from crm.policy import reprobes as policy_looks
 from crm.policy.reprobe_triggers import OCCASIONS
 from crm.simulator.mutants import Mutant, Patch, install
+lazy from crm.daemon.base.clock import epoch_s, now_ms
 
 __all__ = ["MUTANTS", "installed"]
 
@@ -238,8 +239,6 @@ def _ignore_abort() -> tuple[Patch, ...]:
 
 def _leave_orphans() -> tuple[Patch, ...]:
     async def careless(self: LocalExecutor) -> None:
-        from crm.daemon.base.clock import epoch_s, now_ms
-
         self._perform(self.core.restore(self._files.load(), now_ms(), epoch_s()))
 
     return ((LocalExecutor, "begin", careless),)

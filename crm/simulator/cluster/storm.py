@@ -10,18 +10,16 @@ between the effect and the end of an agent.
 """
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from crm.daemon.node.assembly import Node
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
 from crm.simulator.cluster.crm import SimulatedPolicy
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.swarm import Fault
 from crm.simulator.swarm import Mode
-
-if TYPE_CHECKING:
-    from crm.daemon.node.assembly import Node
-    from crm.simulator.cluster.world import ClusterWorld
+lazy from crm.simulator.cluster.world import ClusterWorld
 
 CARE_MS: Final = 1_000
 PATIENCE_MS: Final = 4_000

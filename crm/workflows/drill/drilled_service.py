@@ -1,7 +1,8 @@
 """Finds the service that a name means, where it serves, and what keeps it from a node."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.problems import NOT_SO, VerbError
@@ -11,9 +12,6 @@ from crm.policy import service_parts
 from crm.policy.model import Bundle, Clone, ClusterState, Node, Primitive, Resource, Role
 from crm.policy.replicas import copies, keepers
 from crm.workflows.protect.service import services
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 @dataclass(frozen=True, slots=True)

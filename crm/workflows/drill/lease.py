@@ -10,23 +10,19 @@ The drill renews the constraints while it lives. After its death they end within
 import time
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+from lxml.etree import _Element
 
 from crm.admin.editing import elements, move_leases
 from crm.admin.verbs.replicas.catching_up import at_rest
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.cib import xml
 from crm.cib.dates import parse_date, show_utc
 from crm.cib.records import drills
 from crm.policy.model import ClusterState
 from crm.workflows.drill.drilled_service import DrilledService, refusal
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 LASTS_S: Final = 40
 RENEW_S: Final = 10

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.commands.command import Edit
 from crm.admin.commands.costs import Kind
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.replicas import catching_up, databases
 from crm.admin.verbs.resources import find, find_node, state_of
+from crm.admin.verbs.target import Target
 from crm.forecast.review.command import review
 from crm.health.checks.results import Results
 from crm.health.status import maintenance_pages, updating
@@ -22,9 +23,6 @@ from crm.workflows.drill.lease import Lease
 from crm.workflows.drill.questions import Examination
 from crm.workflows.drill.result import Outcome, Visit
 from crm.workflows.protect import problems as obstacles
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 _COSTS: Final = frozenset(
     (Kind.LEFT_BEHIND, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.STRANDED, Kind.NO_NODE, Kind.UNWATCHED)

@@ -13,7 +13,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -23,7 +25,7 @@ from crm.admin.commands.switchover import LIMIT_S
 from crm.admin.verbs import attributes, lifecycle
 from crm.admin.verbs.replicas import catching_up, data_loss, switchover
 from crm.admin.verbs.resources import find_node, state_of
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.cib.records import drills
 from crm.forecast.review.outcome import AGENTS_S
 from crm.health.availability import report
@@ -38,11 +40,6 @@ from crm.workflows.drill.lease import Lease
 from crm.workflows.drill.plan import Drill, behind, check_ready, not_allowed
 from crm.workflows.drill.result import Outcome, Result, Visit
 from crm.workflows.protect.compose import nodes as compose
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 STAY_S: Final = 5
 """Default time on each spare. Many programs die of their settings only after systemd has called them started."""

@@ -8,28 +8,26 @@ there. `crm.health.proof` judges whether those are enough.
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import urlsplit
+
+from lxml.etree import _Element
 
 from agents.common.net.health_check import is_maintenance_page, url_of
 from agents.services.units.facts import DNS_CHECK
 from crm.admin.verbs.lifecycle import resource_in
+from crm.admin.verbs.target import Target
 from crm.cib.settings import Reader
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT
 from crm.health.proof import Evidence, Proof, commands_for, is_command, judge, show_check
 from crm.health.protocols import Socket, sockets_of
 from crm.policy import service_parts
+from crm.policy.model import ClusterState
 from crm.policy.replicas import folders
 from crm.workflows.drill import names
 from crm.workflows.drill.drilled_service import DrilledService, refusal
 from crm.workflows.protect import nodes, ports
 from crm.workflows.protect.service import Service, allowed
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 MAX_ADDRESSES: Final = 4
 """Each address that gives no answer costs a timeout for each of its ports."""

@@ -2,18 +2,16 @@
 
 import time
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.services.units import dispensable
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find_node, state_of
+from crm.admin.verbs.target import Target
 from crm.health.status import left_behind
 from crm.health.status.left_behind import Left
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.workflows.drill.drilled_service import DrilledService
+lazy from crm.workflows.drill.drilled_service import DrilledService
 
 MOST_NAMED: Final = 5
 

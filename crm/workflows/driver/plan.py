@@ -2,16 +2,13 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
+from lxml.etree import _Element
+
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.target import Target
 from crm.health.proof import Grade, worst
 from crm.workflows.driver import driver
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
 
 Tell = Callable[[str], object]
 

@@ -3,9 +3,10 @@
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from crm.admin.verbs import secrets
+from crm.admin.verbs.target import Target
 from crm.core.fencing.configuration import FenceConfiguration
 from crm.core.fencing.review import out_of_reach
 from crm.workflows.fencing.plan import HEAD_START_S, Plan, Statement, Trial, device, free_id
@@ -16,9 +17,6 @@ from fencing.devices import Device
 from fencing.libvirt_hosts import addresses
 from fencing.plug.agent import POWER_WAIT_S
 from fencing.plug.firmware import plain_mac
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 WITNESSES: Final = 2
 """Number of other nodes that ask each device."""

@@ -28,6 +28,10 @@ from messaging.errors import SetupError
 from messaging.tiebreak import qdisk
 from messaging.tiebreak.qdisk_blocks import BLOCK_SIZE, EMPTY
 from messaging.watchdog import device as watchdog
+lazy from messaging.arbiter import certificates
+lazy from messaging.arbiter.protocol import DEFAULT_PORT
+lazy from messaging.tiebreak.arbiter import client_context
+lazy from messaging.tiebreak.ping import split_target
 
 DISK_BYTES: Final = 4 << 20
 """Room for a quorum disk and poison pills. So much must be empty at both ends: RAID and ZFS also write to the end."""
@@ -142,11 +146,6 @@ def format_disk(config: MessagingConfig, job: Job) -> dict[str, Any]:
 
 def arbiter(config: MessagingConfig, job: Job) -> dict[str, Any]:
     """Raise SetupError unless the arbiter accepts this cluster's certificate from here."""
-    from messaging.arbiter import certificates
-    from messaging.arbiter.protocol import DEFAULT_PORT
-    from messaging.tiebreak.arbiter import client_context
-    from messaging.tiebreak.ping import split_target
-
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", dir=config.run_dir) as file:
         file.write(job["certificate"])
         file.flush()

@@ -2,14 +2,12 @@
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.admin.editing.grammar.words import quote
+from crm.admin.verbs.target import Target
 from crm.workflows.driver.plan import Action, Run
 from crm.workflows.fencing.ways import NotPossible
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 HEAD_START_S: Final = 5
 """Delay of the first node's fencing, if both halves of a split may fence. That node then wins."""

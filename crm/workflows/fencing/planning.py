@@ -5,14 +5,16 @@ import time
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.costs import Kind
 from crm.admin.editing.configuration import Mode
 from crm.admin.verbs.commit_check import check_commit
 from crm.admin.verbs.nodes import spelled_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration
 from crm.forecast.review.command import Review
 from crm.workflows.driver import driver
@@ -21,11 +23,6 @@ from crm.workflows.fencing.plan import Plan, Statement
 from crm.workflows.fencing.survey import NOT_YET, Site
 from crm.workflows.fencing.ways import DISK, NotPossible, Request
 from fencing.topology import levels_for
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 OPTIONS: Final = {
     **{name: f"--{name}" for name in ("user", "password", "arbiter", "certificate", "disk")},

@@ -7,7 +7,7 @@ nodes' secrets, and is never a part of the configuration.
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -15,6 +15,7 @@ from agents.providers import table
 from agents.providers.credentials import read_credential
 from agents.providers.table import FENCE_AGENT, PROVIDERS, Provider
 from crm.admin.verbs import secrets
+from crm.admin.verbs.target import Target
 from crm.core.fencing.configuration import FenceConfiguration
 from crm.workflows.driver.plan import Action, Run
 from crm.workflows.fencing import watchdogs
@@ -23,9 +24,6 @@ from crm.workflows.fencing.survey import EXCLUSIVE, NOT_YET, Site, attendance
 from crm.workflows.fencing.ways import NotPossible, Request
 from fencing.cloud.switch import LEASE_S
 from fencing.devices import Device
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 SECRET: Final = "password"
 MAX_DEADTIME_S: Final = 120

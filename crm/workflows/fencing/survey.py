@@ -2,18 +2,16 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.providers.table import PROVIDERS
 from crm.admin.verbs import quorum
 from crm.admin.verbs.fence import fencing
+from crm.admin.verbs.target import Target
 from crm.config.releases import too_old
 from crm.workflows.fencing.ways import CONTROLLERS, DISK, HYPERVISORS, RENTED, WATCHDOG, WAYS, NotPossible, Way
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 EXCLUSIVE: Final = ("arbiter", "qdisk")
 """The tie-breakers that give their vote to one half only."""

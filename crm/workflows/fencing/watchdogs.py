@@ -6,11 +6,12 @@ The timeouts are a matter of availability, not of safety. The others always wait
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import quorum
 from crm.admin.verbs.replicas import catching_up
+from crm.admin.verbs.target import Target
 from crm.config.tables import TIE_BREAKER, WATCHDOG
 from crm.config.watchdog import LEAST_TIMEOUT_MS
 from crm.core.fencing.configuration import FenceConfiguration
@@ -20,9 +21,6 @@ from crm.workflows.fencing.survey import EXCLUSIVE, NOT_YET, Site
 from crm.workflows.fencing.ways import DISK, NotPossible, Request
 from fencing.devices import DEFAULT_TIMEOUT_MS
 from fencing.poison import times
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 LEAST_TIMEOUT_S: Final = LEAST_TIMEOUT_MS // 1000
 MAX_TIMEOUT_S: Final = 45

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common import secrecy
 from agents.common.foreign_text import command_line
@@ -14,7 +14,7 @@ from crm.admin.verbs import quorum
 from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.replicas import catching_up
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.core.fencing.fence_methods import Kind as Means
 from crm.core.fencing.fence_methods import NodeReview
 from crm.forecast.review.command import review
@@ -22,9 +22,6 @@ from crm.workflows.driver.plan import Action, Report, Run, Tell, Work
 from crm.workflows.fencing.plan import Plan, Trial
 from crm.workflows.fencing.planning import write
 from crm.workflows.fencing.ways import NotPossible, Request
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 NEVER: Final = frozenset((Kind.DATA, Kind.QUORUM))
 """No test is worth these costs."""

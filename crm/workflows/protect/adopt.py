@@ -14,8 +14,10 @@ run than before.
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
+from lxml.etree import _Element
+
+from agents.checks.problem import HostProblem
 from agents.common.foreign_text import command_line
 from agents.common.net.health_check import url_of
 from agents.common.secrecy import covered
@@ -23,7 +25,7 @@ from agents.runner.systemd.units import unit_name
 from agents.services.units.facts import Order
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.resources import find, find_node, places, state_in
-from crm.admin.verbs.target import local_node
+from crm.admin.verbs.target import Target, local_node
 from crm.api.node_names import spelled
 from crm.cib.nvpairs import free_id
 from crm.forecast.review import plan as planning
@@ -31,6 +33,7 @@ from crm.forecast.review.dependencies import Dependencies
 from crm.forecast.review.self_starting import units_of
 from crm.policy import inject
 from crm.policy.digests import DigestStore
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import config_test, cron_jobs, databases, final_check, needs, nodes, problems, resources
 from crm.workflows.protect.access import adopt as access
@@ -41,13 +44,6 @@ from crm.workflows.protect.resources import Design
 from crm.workflows.protect.service import LEAVING, Service, allowed, constraint, ids, services, staying
 from crm.workflows.protect.work import SETTLED, refusal
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from agents.checks.problem import HostProblem
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 
 @dataclass(frozen=True, slots=True)

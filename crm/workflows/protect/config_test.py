@@ -1,19 +1,16 @@
 """Writes the user's test of the settings, which is a meta-attribute of the whole service."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from crm.admin.verbs.lifecycle import resource_in
 from crm.cib import nvpairs
 from crm.cib.nvpairs import META
 from crm.cib.options import SETTINGS_TEST
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.editing.configuration import Configuration
-    from crm.workflows.driver.plan import Work
+lazy from crm.admin.editing.configuration import Configuration
+lazy from crm.workflows.driver.plan import Work
 
 
 def added_to(work: Work, configuration: Configuration, test: str | None) -> Work:

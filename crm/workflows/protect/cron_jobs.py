@@ -5,7 +5,9 @@ The nodes get the unit before the commit, which adds it as the last member of th
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.formats.step_values import known
 from agents.common.ipc import errors
@@ -13,19 +15,15 @@ from agents.common.ipc.errors import ApiError
 from agents.services.units.facts import CRON_PREFIX, CronFiles, Order, is_cron_unit
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import resource_in
+from crm.admin.verbs.target import Target
 from crm.cib.settings import Reader
 from crm.config.releases import too_old
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Action, Run, Work
 from crm.workflows.protect import nodes, resources
+from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service, services, staying
 from crm.workflows.protect.work import refusal
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.workflows.protect.nodes import Survey
 
 LIMIT_S: Final = 90
 """The time that systemd gives the unit for its start, and for its stop."""

@@ -2,14 +2,13 @@
 
 import re
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from lxml.etree import _Element
 
 from agents.common import known_agents
 from crm.cib import claims
 from crm.cib.settings import Reader
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _VERSION: Final = re.compile(r"/(?:pgsql|postgresql)[-/](\d+)\b")
 

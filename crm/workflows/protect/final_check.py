@@ -2,31 +2,28 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.foreign_text import command_line
+from agents.services.units.facts import Unit
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib.settings import Reader
 from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser
 from crm.health.proof import Evidence, Grade, judge
 from crm.health.status.left_behind import Writes
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Report
 from crm.workflows.protect import cron_jobs, nodes, ports, problems, provider_address
 from crm.workflows.protect.data.resources import of_service
 from crm.workflows.protect.folders.resources import mirror_of
+from crm.workflows.protect.nodes import Survey
+from crm.workflows.protect.resources import Design
 from crm.workflows.protect.service import Service, allowed
-
-if TYPE_CHECKING:
-    from agents.services.units.facts import Unit
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
-    from crm.workflows.protect.nodes import Survey
-    from crm.workflows.protect.resources import Design
 
 OPEN_PORT_S: Final = 5
 """Time for a service without a check to open its port after its start."""

@@ -8,7 +8,8 @@ A command that names a need describes it completely, and leaves the other needs 
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
@@ -33,9 +34,6 @@ from crm.workflows.protect.folders.resources import mirrors
 from crm.workflows.protect.request import NeedsRequest
 from crm.workflows.protect.service import allowed, services
 from crm.workflows.protect.work import refusal
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 @dataclass(frozen=True, slots=True)

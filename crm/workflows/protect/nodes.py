@@ -2,24 +2,22 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.secrecy import covered, values_in
 from agents.services.units.facts import Machine, Order, Unit
+from crm.admin.verbs.target import Target
 from crm.cib import addresses
 from crm.cib.settings import Reader
 from crm.config.releases import too_old
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action
 from crm.workflows.protect.service import staying
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,26 +8,22 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 from agents.checks.port_probe import MAX_TRIED, how_to_open
 from agents.checks.service_probe import public_checks
 from agents.common.known_agents import CONTAINER, Kind
 from agents.common.net.health_check import port_of, url_of
 from agents.services.guests import run_line
-from agents.services.units.facts import DNS_CHECK, PORT_CHECK
+from agents.services.units.facts import DNS_CHECK, PORT_CHECK, Unit
+from crm.admin.verbs.target import Target
 from crm.cib import claims
+from crm.cib.settings import Reader
 from crm.health.proof import Evidence, Grade, commands_for, is_at, judge, show_check
 from crm.health.protocols import DNS, TCP, UDP, Socket, name_ports, sockets_of
 from crm.workflows.driver.plan import Report
 from crm.workflows.protect import nodes
-
-if TYPE_CHECKING:
-    from agents.services.units.facts import Unit
-    from crm.admin.verbs.target import Target
-    from crm.cib.settings import Reader
-    from crm.workflows.protect.nodes import Survey
-    from crm.workflows.protect.service import Service
+from crm.workflows.protect.nodes import Survey
+from crm.workflows.protect.service import Service
 
 
 def with_sockets(evidence: Evidence, units: Iterable[Unit]) -> Evidence:

@@ -1,17 +1,14 @@
 """Judges the cluster and the answers of its nodes. Problems prevent `crm protect`; hazards and differences do not."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from agents.checks import node_comparison
 from agents.checks.problem import HostProblem, Unmet, missing, on
 from agents.common.foreign_text import command_line
 from crm.admin.verbs.fence import fence_reach
+from crm.policy.model import ClusterState
 from crm.workflows.wizards.address_resources import ELASTIC_IP
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
-    from crm.workflows.protect.nodes import Survey
+lazy from crm.workflows.protect.nodes import Survey
 
 
 def unsettled(state: ClusterState) -> Iterator[str]:

@@ -14,7 +14,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.checks import node_comparison
 from agents.checks.check import Topic
@@ -31,7 +33,7 @@ from agents.storage.mirror.scope import is_within
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.health.checks.required_checks import foreign_places
@@ -47,11 +49,6 @@ from crm.workflows.protect.neighbours import Found
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import allowed, services
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 _NO_DATA: Final = DataRequest()
 OPTION: Final = "--as-proposed"

@@ -1,11 +1,7 @@
 """The part of the final test for an address that a provider's API moves."""
 
-from typing import TYPE_CHECKING
-
 from crm.workflows.driver.plan import Report
-
-if TYPE_CHECKING:
-    from crm.workflows.protect.nodes import Survey
+lazy from crm.workflows.protect.nodes import Survey
 
 
 def complete(asked: Report, ip: str, hosts: Survey, home: str) -> Report:

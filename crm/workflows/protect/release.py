@@ -12,7 +12,8 @@ After an interruption, `crm unprotect` goes on, and `crm protect` goes back.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
@@ -21,7 +22,7 @@ from crm.admin.editing import elements
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import forget, resource_in, settle
 from crm.admin.verbs.resources import find, places, state_in, state_of
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.forecast.review.dependencies import GROUP, Dependencies
 from crm.policy import needs
 from crm.workflows.driver.plan import Action, Report, Run, Work
@@ -34,11 +35,6 @@ from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service, ids, services
 from crm.workflows.protect.work import SETTLED
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

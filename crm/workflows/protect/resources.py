@@ -3,9 +3,10 @@
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
+from lxml.etree import _Element
 
 from agents.common.durations import milliseconds
 from agents.common.known_agents import SERVICE_CHECK, Kind, Row
@@ -25,9 +26,6 @@ from crm.policy.inject import child
 from crm.workflows.protect.access.resources import keep_last
 from crm.workflows.protect.service import LEAVING, ONLY_ON, Service, constraint, ids, only_on, services
 from crm.workflows.wizards import address_resources
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 MARGIN_S: Final = 30
 """Time beyond systemd's own limits. systemd must kill a unit before the cluster gives up, and fences the node."""

@@ -3,16 +3,15 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.runner.systemd.units import unit_name
 from crm.cib import addresses, claims
 from crm.cib.settings import Reader
 from crm.policy.hosts import Hosts
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 ONLY_ON: Final = "{}-nodes"
 """Id of the constraint that keeps a service on some nodes."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.common.formats import mirror_attributes
 from agents.common.formats.replication_record import CONDITION, PROMOTABLE, Condition
@@ -21,7 +21,7 @@ from crm.admin.verbs import lifecycle, quorum
 from crm.admin.verbs.problems import NOT_SO, UNSAFE, VerbError
 from crm.admin.verbs.replicas import catching_up, databases
 from crm.admin.verbs.resources import find_node, state_in, state_of
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.forecast.review import outcome
 from crm.health.row import Health
 from crm.health.status import last_node, waiting
@@ -42,9 +42,6 @@ from crm.workflows.protect.service import services
 from crm.workflows.serve_alone import losses
 from crm.workflows.serve_alone.losses import Loss
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 LIMIT_S: Final = 600
 """Default time for each wait. A database may have a long log to replay."""

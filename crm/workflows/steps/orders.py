@@ -7,13 +7,16 @@ Every `crm` command loads this module. So the functions import what only the dae
 """
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
+lazy import ipaddress
+lazy import json
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-
-if TYPE_CHECKING:
-    from crm.api.server import Call
+lazy from agents.common.formats.step_values import UNIT_NAME
+lazy from agents.services.units.writes import ledger
+lazy from crm.api.client import COMMANDS_FOLDER
+lazy from crm.api.server import Call
 
 Values = dict[str, Any]
 _OF_GUEST: Final = ("name", "definition", "migration_uri", "migration_options", "image", "options", "command")
@@ -36,8 +39,6 @@ def lists(call: Call, *names: str, beside: tuple[str, ...] = ()) -> Values:
 
 
 def address(given: str) -> str:
-    import ipaddress
-
     try:
         return str(ipaddress.ip_address(given))
     except ValueError:
@@ -56,14 +57,10 @@ def of_discovery(call: Call) -> Values:
 
 
 def discovery_job(order: Values, member: Member) -> Values:
-    from agents.services.units.writes import ledger
-
     return {**order, "writes": str(member.state_dir / ledger.FILE)}
 
 
 def _with_units(order: Values) -> Values:
-    from agents.common.formats.step_values import UNIT_NAME
-
     for name in order["units"]:
         if not UNIT_NAME.fullmatch(name):
             raise ApiError(errors.BAD_REQUEST, f"units has {name!r}; expected a name such as shop.service")
@@ -90,8 +87,6 @@ def guest_job(order: Values, _: Member) -> Values:
 
 
 def of_name(call: Call) -> Values:
-    import json
-
     call.only("node", "step", "resource", "parameters", "password")
     try:
         parameters = {name: str(value) for name, value in json.loads(call.need_text("parameters")).items()}
@@ -127,8 +122,6 @@ def of_volume(call: Call) -> Values:
 
 
 def volume_job(order: Values, member: Member) -> Values:
-    from crm.api.client import COMMANDS_FOLDER
-
     return {**order, "commands": str(member.run_dir / COMMANDS_FOLDER)}
 
 

@@ -11,7 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common import secrecy
 from agents.common.foreign_text import command_line
@@ -26,7 +27,7 @@ from crm.admin.verbs import secrets
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import addresses
 from crm.cib.claims import spell_address
 from crm.cib.settings import Reader
@@ -36,11 +37,6 @@ from crm.workflows.driver.plan import Work
 from crm.workflows.wizards import actions, address_resources, routed
 from crm.workflows.wizards.databases import STEPS, UNKNOWN_CLIENTS, UNTOLD
 from crm.workflows.wizards.recipes import Recipe, WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 CHOICES = {"replication": tuple(each.value for each in Replication), "mode": ("one", "all"), **routing.CHOICES}
 """The possible values of parameters that have only a few."""

@@ -1,15 +1,13 @@
 """Says whether the database of a wizard serves its clients, and has its standbys."""
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.admin.verbs.replicas.data_loss import replicated
 from crm.admin.verbs.resources import find
 from crm.policy.replicas import keepers
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def lacking(cib: _Element, identity: str, servers: Collection[str]) -> str:

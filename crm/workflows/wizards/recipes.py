@@ -12,15 +12,14 @@ import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from crm.admin.verbs import generated_settings
 from crm.admin.verbs.problems import VerbError
 from crm.workflows.wizards import builtin, databases
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _DATABASE: Final = "Database"
 _PARAMETER: Final = re.compile(r"%%\s*([\w-]+)(\??)(?:=(\S*))?(?:\s+([^:]*))?:\s*(.*)")

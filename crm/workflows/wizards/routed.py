@@ -5,7 +5,9 @@ All routed addresses of a cluster share one clone of `ocf:vigil:Routing`. The fi
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.formats import routing_attributes
@@ -19,9 +21,6 @@ from crm.cib.settings import Reader
 from crm.health.codes import Code
 from crm.health.status import routes
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 ROUTING: Final = "routing"
 _OF_SESSIONS: Final = ("routers", "protocol", "local_as", "router_as", "area", "hello", "bfd", "daemon")

@@ -8,14 +8,14 @@ its node. For a move, a promotable clone is where it is promoted, and its other 
 
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from lxml import etree
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from crm.admin.verbs.problems import NOT_SO, SEVERAL, VerbError, bad_request
 from crm.admin.verbs.resources import find, find_node, places, state_in
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.admin.verbs.times import after
 from crm.admin.verbs.values import CLIENT, base_name
 from crm.api.node_names import spelled
@@ -27,11 +27,6 @@ from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Reso
 from crm.policy.reasons.facts import BAN, PREFER
 from crm.policy.related import related
 from crm.policy.replicas import copies, elections, holds
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,18 +6,14 @@ that resource's colocations in the same direction. The result is a list in readi
 `lines` returns it as text.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from crm.admin.verbs.resources import find
 from crm.policy.constraints.model import Colocation, Location
 from crm.policy.constraints.read import read_constraints
 from crm.policy.model import ClusterState, Group, Resource, Role
 from crm.policy.values import ROLE_NAMES, show_score
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 @dataclass(frozen=True, slots=True)

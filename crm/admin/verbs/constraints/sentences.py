@@ -3,14 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib import xml
 from crm.policy.model import INFINITY
 from crm.policy.values import parse_score, truthy
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 ACTIONS: Final = {"start": "starts", "stop": "stops", "promote": "is promoted", "demote": "is demoted"}
 COMPARED: Final = {

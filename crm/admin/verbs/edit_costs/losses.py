@@ -6,13 +6,11 @@ network API returns them as warnings.
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml import etree
 
 from crm.admin.verbs.edit_costs import protection, redefinitions, safeguards
 from crm.policy.replicas import lifetime
-
-if TYPE_CHECKING:
-    from lxml import etree
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,21 +5,18 @@ from collections import Counter
 from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
 from crm.cib.states import state_of
 from crm.policy import inject
-from crm.policy.model import Clone, Primitive
+from crm.policy.model import Clone, ClusterState, Primitive
 from crm.policy.reasons.words import listed
 from crm.policy.reprobe_triggers import name_of
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import unpack
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
 
 _MAX_NAMED: Final = 6
 """Maximum number of services that a sentence names."""

@@ -4,22 +4,18 @@ Only the author of an edit knows whether two definitions mean the same service. 
 """
 
 import time
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator
+from typing import Final
+
+from lxml.etree import _Element
 
 from crm.cib.records.live_migrations import SOURCE
 from crm.cib.states import state_of
-from crm.policy.model import Primitive
+from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.nodes import find_node
 from crm.policy.renamed_services import services_of, staying_namesakes
 from crm.policy.state import unpack
 from crm.policy.values import base_name
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState, Node
 
 _HISTORIES: Final = "lrm/lrm_resources/lrm_resource"
 

@@ -7,28 +7,21 @@ node for another.
 """
 
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml import etree
 
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.problems import UNSAFE, VerbError
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.admin.verbs.unmanaged import services_on
 from crm.cib.settings import Reader
-from crm.policy.model import Primitive
+from crm.policy.model import ClusterState, Primitive
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from lxml import etree
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 
 @dataclass(frozen=True, slots=True)

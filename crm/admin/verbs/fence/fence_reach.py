@@ -6,24 +6,20 @@ asks no device itself: `crm.admin.verbs.fence.fence_survey` does.
 """
 
 import time
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml import etree
 
 from agents.types import SELF_FENCING
-from crm.core.fencing.configuration import read_configuration
+from crm.core.fencing.configuration import FenceConfiguration, read_configuration
 from crm.core.fencing.fence_methods import Known, NodeReview, ways_to_fence
 from crm.core.fencing.registered import Registered
 from crm.core.fencing.review import out_of_reach
 from crm.policy.model import ClusterState, Primitive
 from crm.policy.reasons.words import listed
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-
-    from lxml import etree
-
-    from crm.core.fencing.configuration import FenceConfiguration
-    from fencing.devices import Device
+from fencing.devices import Device
 
 MAX_NAMED: Final = 6
 """Maximum number of nodes that a sentence names. The others are counted."""

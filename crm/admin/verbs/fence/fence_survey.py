@@ -8,7 +8,9 @@ import os
 import time
 from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -24,11 +26,7 @@ from fencing.devices import Device, HostCheck
 from fencing.poison import pill, settings
 from messaging.config import MessagingConfig, load_resolved
 from messaging.errors import SetupError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
+lazy from crm.admin.verbs.target import Target
 
 LOOK_AT_DISKS_S: Final = 10.0
 

@@ -12,7 +12,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from itertools import groupby
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -21,7 +23,7 @@ from crm.admin.verbs import agents, quorum
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.fence.fence_survey import disks, on_corosync, survey
 from crm.admin.verbs.problems import NOT_SO, VerbError
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import xml
 from crm.cib.states import state_of
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration, where_running
@@ -33,11 +35,6 @@ from fencing import sbd
 from fencing.abilities import from_metadata
 from fencing.devices import AgentAbilities, Device
 from fencing.poison.disk import Disk, DiskError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 __all__ = (
     "NodeReview",

@@ -6,11 +6,16 @@ Read `text` first.
 a target.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from importlib.metadata import version
 
-if TYPE_CHECKING:
-    from crm.admin.verbs.overview.text import View
-    from crm.admin.verbs.target import Target
+lazy from agents.common.ipc import errors
+lazy from agents.common.ipc.errors import ApiError
+lazy from crm.admin.verbs.overview.text import DEFAULT, View, report
+lazy from crm.admin.verbs.overview.xmlform import document
+lazy from crm.admin.verbs.resources import state_of
+lazy from crm.admin.verbs.target import Target
+lazy from crm.policy.render.status import Detail
 
 
 def view(
@@ -30,11 +35,6 @@ def view(
 
     The summary, the nodes, the resources and the failures are always shown.
     """
-    from importlib.metadata import version
-
-    from crm.admin.verbs.overview.text import DEFAULT, View
-    from crm.policy.render.status import Detail
-
     more = {
         "operations": operations or timing,
         "failcounts": failcounts,
@@ -53,25 +53,16 @@ def view(
 
 def lines(target: Target, shown: View | None = None) -> list[str]:
     """Return the lines of `crm_mon -1 -r`, or those that `view` selects."""
-    from crm.admin.verbs.overview.text import report
-    from crm.admin.verbs.resources import state_of
-
     return report(state_of(target), shown or view(), fencing_history(target))
 
 
 def xml_document(target: Target, request: str) -> str:
     """Return the XML of `crm_mon --output-as=xml`. `request` is the command that the user typed."""
-    from crm.admin.verbs.overview.xmlform import document
-    from crm.admin.verbs.resources import state_of
-
     return document(state_of(target), request)
 
 
 def fencing_history(target: Target) -> list[dict[str, Any]]:
     """Return the fencing history, the newest first. Empty for a file."""
-    from agents.common.ipc import errors
-    from agents.common.ipc.errors import ApiError
-
     try:
         found: list[dict[str, Any]] = target.call("status")["fencing"]["history"]
     except ApiError as error:

@@ -9,23 +9,20 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.formats import replication_lag
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.data_loss import replicated
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.policy.forecast import rounds
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas import copies, keepers, records
 from crm.policy.replicas.copies import Copies
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 Change = Callable[[DocumentTarget], object]
 Tell = Callable[[str], object]

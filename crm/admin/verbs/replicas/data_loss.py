@@ -8,23 +8,20 @@ import re
 import time
 from collections.abc import Callable, Iterable
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
+
+from lxml.etree import _Element
 
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.problems import UNSAFE, VerbError
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.policy.forecast import until_idle
 from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.replicas import copies, drbd_bans, holds, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.records import Progress
 from crm.policy.schedule import schedule
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 _PROMOTED: Final = re.compile(r"-> Promoted (\S+)$|-> (\S+) Promoted$")
 """Pattern for the node on which a step promotes an instance. Several kinds of steps do this: Promote, Move..."""

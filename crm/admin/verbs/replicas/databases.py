@@ -6,7 +6,7 @@ An order is a transient node attribute. The keeper deletes it when it has taken 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -29,19 +29,15 @@ from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.catching_up import Tell
 from crm.admin.verbs.resources import find, find_node, state_in, state_of
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib import xml
 from crm.cib.settings import Reader
 from crm.config import releases
 from crm.policy.hosts import Hosts
-from crm.policy.model import INFINITY
+from crm.policy.model import INFINITY, ClusterState, Node
 from crm.policy.reasons.facts import last_words
 from crm.policy.replicas import copies, keepers, lifetime, records
 from crm.policy.replicas.copies import Copies
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState, Node
 
 SETTINGS: Final = "settings"
 """The agent's parameter with the settings for all copies."""

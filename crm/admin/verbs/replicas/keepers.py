@@ -7,7 +7,6 @@ is a child of the cluster, not of a login. Without a monitor, the server would b
 import os
 import signal
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from agents.common.ipc import errors
 from agents.sdk.daemon import running_pid
@@ -15,10 +14,7 @@ from crm.admin.verbs import unmanaged, version_gate
 from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, state_in
-from crm.admin.verbs.target import read
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
+from crm.admin.verbs.target import Target, read
 
 
 def older_here(target: Target) -> tuple[str, list[str]]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -10,12 +10,10 @@ from crm.admin.verbs.problems import VerbError
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.times import moment
 from crm.api.node_names import spelled
+from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, folders, records
 from crm.policy.replicas.keepers import record_of
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
+lazy from crm.admin.verbs.target import Target
 
 PLACES: Final = ("aside", "bin")
 SAME_DELETION_S: Final = 600

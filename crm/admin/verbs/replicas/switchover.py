@@ -14,7 +14,9 @@ import time
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -25,17 +27,12 @@ from crm.admin.verbs.problems import NOT_SO, UNSAFE, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.catching_up import Tell, at_rest
 from crm.admin.verbs.resources import find, find_node, state_in, state_of
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.cib.dates import show_utc
 from crm.policy import needs, service_parts
 from crm.policy.model import Bundle, Clone, ClusterState, Resource
 from crm.policy.replicas import copies, folders, records
 from crm.policy.replicas.records import Progress
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 SWAP_S: Final = 300.0
 """Least time for the swap itself, and for the old primary to follow. The move ends after it."""

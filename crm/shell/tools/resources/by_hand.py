@@ -3,19 +3,15 @@
 Words `NAME=VALUE` change parameters for this run. The agent's result is printed, and is the exit code.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult
 from crm.admin.verbs import run_agent as byhand
 from crm.admin.verbs.problems import UNSAFE, UNSUPPORTED, VerbError
 from crm.admin.verbs.xmltext import around, element
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import milliseconds
-from crm.shell.tools.command import Failure, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
+from crm.shell.tools.cluster import Cluster, milliseconds
+from crm.shell.tools.command import Failure, Given, usage
 
 ACTIONS: Final = {
     "force-check": "monitor",

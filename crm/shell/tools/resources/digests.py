@@ -1,20 +1,13 @@
 """`--digests`: shows the digests that reveal changed parameters."""
 
-from typing import TYPE_CHECKING
-
 from crm.admin.verbs.resources import find, find_node, state_of
 from crm.admin.verbs.xmltext import around, element
 from crm.cib.digest import TIMEOUT, digested_parameters, only, operation_digest, without
-from crm.policy.model import Primitive
+from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 from crm.shell.tools import exits
-from crm.shell.tools.cluster import milliseconds
-from crm.shell.tools.command import Failure, usage
+from crm.shell.tools.cluster import Cluster, milliseconds
+from crm.shell.tools.command import Failure, Given, usage
 from crm.shell.tools.resources.by_hand import overrides
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, HistoryEntry, Node
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
 
 
 def show(cluster: Cluster, given: Given) -> int:

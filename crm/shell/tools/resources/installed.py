@@ -2,16 +2,11 @@
 `--list-ocf-alternatives`, `--show-metadata`.
 """
 
-from typing import TYPE_CHECKING
-
 from crm.admin.verbs import agents as catalogue
 from crm.admin.verbs.xmltext import around, element, escape
 from crm.shell.tools import exits
-from crm.shell.tools.command import Failure
-
-if TYPE_CHECKING:
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
+from crm.shell.tools.command import Failure, Given
+lazy from crm.shell.tools.cluster import Cluster
 
 
 def _print_all(found: list[str], nothing: str, code: int = exits.ERROR) -> int:

@@ -1,6 +1,6 @@
 """Shows resources: lists, locations, histories, constraints, and reasons why they do not run."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
@@ -11,15 +11,11 @@ from crm.admin.verbs.times import moment
 from crm.admin.verbs.values import base_name
 from crm.admin.verbs.xmltext import around, element, escape
 from crm.cib import xml
-from crm.policy.model import Bundle, Clone, Primitive, Role
+from crm.policy.model import Bundle, Clone, ClusterState, Primitive, Resource, Role
 from crm.policy.render.status import status_lines
 from crm.shell.tools import exits
-from crm.shell.tools.command import Failure
-
-if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, Resource
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
+from crm.shell.tools.command import Failure, Given
+lazy from crm.shell.tools.cluster import Cluster
 
 
 def as_text(found: etree._Element) -> str:

@@ -1,16 +1,10 @@
 """Commands that need a running cluster: clear failures, wait, restart, and delete a resource from the configuration."""
 
-from typing import TYPE_CHECKING
-
 from crm.admin.commands.resources import Cleanup, Restart
 from crm.admin.verbs import lifecycle
 from crm.shell.tools import confirmation, exits
-from crm.shell.tools.cluster import milliseconds
-from crm.shell.tools.command import Failure, usage
-
-if TYPE_CHECKING:
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
+from crm.shell.tools.cluster import Cluster, milliseconds
+from crm.shell.tools.command import Failure, Given, usage
 
 
 def clear_history(cluster: Cluster, given: Given) -> int:

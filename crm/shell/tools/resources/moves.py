@@ -1,20 +1,15 @@
 """`--move`, `--ban` and `--clear`: create and remove location constraints for a resource."""
 
-from typing import TYPE_CHECKING
-
 from agents.common.durations import iso_seconds
 from agents.common.ipc import errors
 from crm.admin.commands.resources import FOREVER, Ban, Clear, Move, Placement
+from crm.admin.verbs.constraints.moves import Moved
 from crm.admin.verbs.problems import NOT_SO, SEVERAL, VerbError
 from crm.admin.verbs.resources import find_node, state_of
 from crm.policy.reasons.facts import BAN
 from crm.shell.tools import confirmation, exits
-from crm.shell.tools.command import Failure, usage
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.constraints.moves import Moved
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
+from crm.shell.tools.command import Failure, Given, usage
+lazy from crm.shell.tools.cluster import Cluster
 
 
 def move(cluster: Cluster, given: Given) -> int:

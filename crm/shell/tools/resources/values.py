@@ -4,15 +4,13 @@ Agents read and set their own utilization in monitors, so this module does not l
 """
 
 from crm.admin.verbs import values
+from crm.admin.verbs.values import Value
 from crm.admin.verbs.xmltext import escape
 from crm.shell.tools import confirmation, exits
-from crm.shell.tools.command import Failure
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from crm.admin.verbs.values import Value
-    from crm.shell.tools.cluster import Cluster
-    from crm.shell.tools.command import Given
+from crm.shell.tools.command import Failure, Given
+lazy from crm.admin.verbs import resources  # the policy engine, which commands in monitors do not need
+lazy from crm.admin.verbs.constraints import relations
+lazy from crm.shell.tools.cluster import Cluster
 
 
 def kind(given: Given) -> str:
@@ -27,8 +25,6 @@ def show(cluster: Cluster, given: Given) -> int:
     narrow = {"set_id": given.text("set-name"), "pair_id": given.text("nvpair")}
     value = values.get(cluster, resource, name, kind(given), **narrow)
     if value is None and kind(given) != "utilization" and not any(narrow.values()):
-        from crm.admin.verbs import resources  # the policy engine, which commands in monitors do not need
-
         value = resources.effective(cluster, resource, name, kind(given))
     return _say(given, resource, name, value, "attributes")
 
@@ -66,9 +62,6 @@ def change(cluster: Cluster, given: Given) -> int:
 def _followers(cluster: Cluster, given: Given) -> list[str]:
     if not (given.has("recursive") and given.has("meta")):
         return []
-    from crm.admin.verbs import resources
-    from crm.admin.verbs.constraints import relations
-
     return relations.followers(resources.state_of(cluster), given.text("resource"))
 
 

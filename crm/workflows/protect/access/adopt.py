@@ -7,7 +7,9 @@ on one node alone, and the name's servers have to confirm it.
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.common.formats.name_attribute import Standing
@@ -19,6 +21,7 @@ from crm.admin.verbs import secrets
 from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_in, state_of
+from crm.admin.verbs.target import Target
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.health.proof import Evidence, Grade
@@ -30,11 +33,6 @@ from crm.workflows.protect.access.request import NONE, AccessRequest
 from crm.workflows.protect.service import Service, allowed
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.actions import keep_secret
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 CONFIRM_S: Final = 60
 """Time that the set-up waits for the name's servers. The cluster goes on after it."""

@@ -6,7 +6,9 @@ key can stop or move anything else.
 """
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.known_agents import DNS_NAME, PROBE_PORT, Row
 from crm.admin.editing.configuration import Configuration, Mode
@@ -18,9 +20,6 @@ from crm.cib import claims, nvpairs
 from crm.cib.nvpairs import PARAMETERS, free_id
 from crm.cib.settings import Reader
 from crm.workflows.protect.service import Service, ids, services
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _NEW: Final = {
     PROBE_PORT: ("probe", "op monitor interval=10s timeout=20s"),

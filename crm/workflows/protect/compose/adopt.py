@@ -13,14 +13,18 @@ unit, an error gives the plain project back. After a power cut, the record says 
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.services.compose import facts
 from agents.services.compose.facts import Host, Order
 from agents.services.units.facts import Unit
 from agents.storage.drbd import facts as volumes
+from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.resources import find, places, state_in, state_of
+from crm.admin.verbs.target import Target
 from crm.api.node_names import spelled
 from crm.forecast.review.self_starting import units_of
 from crm.policy.reasons.words import listed
@@ -32,13 +36,7 @@ from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.service import allowed, services
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
-    from crm.workflows.protect.compose.request import ComposeRequest
+lazy from crm.workflows.protect.compose.request import ComposeRequest
 
 
 @dataclass(frozen=True, slots=True)

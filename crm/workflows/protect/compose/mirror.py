@@ -5,20 +5,18 @@ same name and number on both nodes.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.services.compose.facts import Host
 from agents.storage.drbd import facts as volumes
 from agents.storage.mirror.scope import Scope
+from crm.admin.verbs.target import Target
 from crm.workflows.protect.data import nodes as disks
 from crm.workflows.protect.folders import inventory
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
 
 COST: Final = (
     "Without DRBD, the project's folders are mirrored. A crash then loses the files of the last moments, and can "

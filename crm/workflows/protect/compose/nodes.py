@@ -1,14 +1,11 @@
 """Lets the nodes run the steps of `agents.services.compose`."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from agents.services.compose.facts import Host, Order, find_project
 from crm.admin.verbs import container_logs
+from crm.admin.verbs.target import Target
 from crm.workflows.protect.nodes import call
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 
 def inspect(target: Target, node: str, order: Order) -> Host:

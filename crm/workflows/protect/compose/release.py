@@ -7,20 +7,17 @@ the project at a boot.
 """
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from agents.common.foreign_text import command_line
 from agents.services.compose import facts
 from agents.services.compose.facts import Order
+from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import Target
 from crm.forecast.review.self_starting import units_of
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect.compose import nodes
 from crm.workflows.protect.data import release
-
-if TYPE_CHECKING:
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
 
 
 def plan(target: Target, configuration: Configuration, name: str) -> Work:

@@ -7,25 +7,20 @@ folders takes the pin back.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect.data import choices, moving, nodes, resources
 from crm.workflows.protect.data.moving import Move
 from crm.workflows.protect.data.resources import Parts
-from crm.workflows.protect.data.service_volume import of_shell
+from crm.workflows.protect.data.service_volume import ServiceVolume, of_shell
 from crm.workflows.protect.service import Phase
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.workflows.protect.data.service_volume import ServiceVolume
 
 
 def plan(

@@ -16,7 +16,8 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import Kind
@@ -30,10 +31,11 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.lifecycle import resource_in
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import find, places, state_in
-from crm.admin.verbs.target import edit
+from crm.admin.verbs.target import Target, edit
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy.forecast import rounds
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Run, Work
 from crm.workflows.protect import adopt, problems
 from crm.workflows.protect.data import adding, choices, moving, nodes, resources
@@ -44,19 +46,13 @@ from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.guests import adopt as guests
 from crm.workflows.protect.guests import hosts as guest_hosts
 from crm.workflows.protect.guests.resources import named as named_guest
+from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import Phase, allowed, services
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
-    from crm.workflows.protect.data.request import DataRequest
-    from crm.workflows.protect.guests.request import GuestRequest
-    from crm.workflows.protect.nodes import Survey
+lazy from crm.workflows.protect.data.request import DataRequest
+lazy from crm.workflows.protect.guests.request import GuestRequest
 
 
 @dataclass(frozen=True, slots=True)

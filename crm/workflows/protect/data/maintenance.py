@@ -5,24 +5,21 @@ None of them keeps a journal. Each asks the nodes what is so, and does what is l
 
 from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.foreign_text import command_line
 from agents.storage.drbd.facts import MIB, Gauge, Order, Room, with_metadata
+from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import find
-from crm.admin.verbs.target import edit, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.policy.replicas.drbd_states import State
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import problems as obstacles
 from crm.workflows.protect.data import choices, moving, nodes, request, rescue, resources, saving
 from crm.workflows.protect.data.pair import Pair, copy_in
-
-if TYPE_CHECKING:
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
 
 RETRY_S: Final = 60
 """Time for the cluster to promote the other node, after a mount has failed."""

@@ -8,23 +8,21 @@ a second command has come between.
 import secrets
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.storage.drbd.facts import Order
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_of
 from crm.admin.verbs.target import edit, read
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Run
 from crm.workflows.protect import nodes as applications
 from crm.workflows.protect.data import nodes, resources
 from crm.workflows.protect.service import Phase
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
 
 PROMOTION_S: Final = 300
 

@@ -2,18 +2,16 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from agents.common.formats.step_values import known
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.storage.drbd.facts import Gauge, Host, Order, Progress
 from crm.admin.verbs.replicas.replication import size_text
+from crm.admin.verbs.target import Target
+from crm.workflows.driver.plan import Run
 from crm.workflows.protect.nodes import call
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
-    from crm.workflows.driver.plan import Run
 
 
 def inspect(target: Target, node: str, order: Order) -> Host:

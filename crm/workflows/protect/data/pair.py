@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
@@ -10,7 +12,9 @@ from agents.storage.drbd.facts import Gauge, Order
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import state_in, state_of
+from crm.admin.verbs.target import Target
 from crm.api.node_names import spelled
+from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, drbd_bans, drbd_states
 from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.drbd_states import Copy, State
@@ -20,12 +24,6 @@ from crm.workflows.protect.data.resources import Parts
 from crm.workflows.protect.service import Phase
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 CONNECT_S: Final = 120
 RESYNC_S: Final = 90

@@ -15,7 +15,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.keeper.set_aside import with_reserve
@@ -27,8 +28,10 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import find, places, state_in
+from crm.admin.verbs.target import Target
 from crm.forecast.review import volumes
 from crm.forecast.review.dependencies import Dependencies
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import cron_jobs, problems
 from crm.workflows.protect.data import choices, moving, nodes, resources, service_volume
@@ -38,12 +41,6 @@ from crm.workflows.protect.guests import release
 from crm.workflows.protect.guests.resources import guests
 from crm.workflows.protect.service import Phase, Service, services
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,26 +13,23 @@ A repeated command knows the new disk by its id, and goes on with it.
 import secrets
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.known_agents import resource_of
 from agents.common.linux.drbd_events import Events
 from agents.storage.drbd.facts import DEVICE, Host, Order, Room, Volume, with_metadata
+from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.lifecycle import forget, settle
 from crm.admin.verbs.resources import find, places, state_of
+from crm.admin.verbs.target import Target
 from crm.api.node_names import spelled
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import problems
 from crm.workflows.protect.data import choices, moving, nodes, resources, service_volume
 from crm.workflows.protect.data.pair import Pair
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

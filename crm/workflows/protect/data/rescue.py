@@ -1,23 +1,21 @@
 """Brings a volume back that may not serve unasked: the last surviving copy, or a damaged file system."""
 
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.storage.drbd.facts import Gauge, Order
 from crm.admin.verbs import lifecycle
 from crm.admin.verbs.resources import state_of
 from crm.health.status.model import MAKE_SURE
+from crm.policy.model import ClusterState
 from crm.policy.replicas import drbd_bans
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect.data import moving, nodes, resources
 from crm.workflows.protect.data.resources import Parts
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.policy.model import ClusterState
 
 ON_RETURN: Final = "If the other copy returns with writes that this one lacks, both stay until you choose."
 

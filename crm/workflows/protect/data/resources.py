@@ -17,7 +17,9 @@ import re
 import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.known_agents import Kind, resource_of
@@ -36,9 +38,6 @@ from crm.workflows.protect import resources
 from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.service import DATA_STOP, Phase, constraint, ids, only_on, services
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _PRIMARY: Final = "{}-data-primary"
 _LOSING: Final = "{}-data-losing"

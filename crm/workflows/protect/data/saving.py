@@ -6,7 +6,8 @@ spare comes first. It then takes the service over, while the other node saves it
 
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.storage.drbd.facts import HOME, Room
 from crm.admin.verbs import unmanaged
@@ -17,9 +18,6 @@ from crm.workflows.protect import problems
 from crm.workflows.protect.data import choices, moving, nodes, resources
 from crm.workflows.protect.data.pair import Pair
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 
 def plan(pair: Pair) -> Work:

@@ -4,7 +4,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.checks.port_probe import opening_commands
 from agents.common.foreign_text import command_line
@@ -14,21 +16,16 @@ from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up, replication
 from crm.admin.verbs.resources import find, places, state_of
-from crm.admin.verbs.target import local_node
+from crm.admin.verbs.target import Target, local_node
 from crm.cib.settings import Reader
+from crm.policy.model import ClusterState
 from crm.workflows.driver import driver
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import nodes as applications
 from crm.workflows.protect.data import nodes, resources
+from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service
 from crm.workflows.protect.work import refusal
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
-    from crm.workflows.protect.nodes import Survey
 
 OPEN_PORTS_S: Final = 120
 """Time for the service to open its ports again, before the proof asks it."""

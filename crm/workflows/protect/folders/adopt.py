@@ -9,7 +9,9 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
@@ -24,12 +26,12 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.lifecycle import forget, settle
 from crm.admin.verbs.replicas import catching_up, replication
 from crm.admin.verbs.resources import find, find_node, places, state_in, state_of
-from crm.admin.verbs.target import edit, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.api.node_names import spelled
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy.forecast import rounds
-from crm.policy.model import INFINITY
+from crm.policy.model import INFINITY, ClusterState
 from crm.policy.replicas import copies
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
@@ -41,12 +43,6 @@ from crm.workflows.protect.folders.resources import Mirror
 from crm.workflows.protect.service import Service, allowed, only_on
 from crm.workflows.protect.work import SETTLED, refusal
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
 
 PROMOTION_S: Final = 300
 CLOCKS_S: Final = 5

@@ -2,17 +2,15 @@
 
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.common.foreign_text import command_line
 from agents.common.formats.step_values import known
 from agents.storage.mirror.inventory import Content, Stock
 from agents.storage.mirror.scope import Scope
 from crm.admin.verbs.replicas.replication import size_text
+from crm.admin.verbs.target import Target
 from crm.workflows.protect import nodes
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 MAX_NAMES: Final = 5
 

@@ -4,7 +4,9 @@ import itertools
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.formats.mirror_attributes import PORT
@@ -20,9 +22,6 @@ from crm.cib.settings import Reader
 from crm.policy.replicas.folders import service_of
 from crm.workflows.protect import resources
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _OPERATIONS: Final = (
     "op start timeout=60s op stop timeout=60s op promote timeout=300s op demote timeout=600s "

@@ -9,7 +9,8 @@ runs on another node.
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.common.secrecy import covered
@@ -19,26 +20,21 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_in
-from crm.admin.verbs.target import read
+from crm.admin.verbs.target import Target, read
 from crm.api.node_names import spelled
 from crm.cib.settings import Reader
 from crm.forecast.review import plan as planning
 from crm.health.proof import Evidence
+from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import final_check, needs, nodes, ports, problems, provider_address
 from crm.workflows.protect.adopt import assume_found
 from crm.workflows.protect.guests import host_comparison, hosts, resources
 from crm.workflows.protect.guests.resources import Design, Guest
+from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import LEAVING, allowed, constraint, ids, services, staying
 from crm.workflows.protect.work import SETTLED, refusal
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
-
-    from crm.admin.verbs.target import Target
-    from crm.policy.model import ClusterState
-    from crm.workflows.protect.guests.request import GuestRequest
-    from crm.workflows.protect.nodes import Survey
+lazy from crm.workflows.protect.guests.request import GuestRequest
 
 
 @dataclass(frozen=True, slots=True)

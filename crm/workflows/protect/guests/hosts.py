@@ -2,14 +2,12 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from agents.common.formats.step_values import known
 from agents.services.guests.facts import Copy, Fitness, Order
+from crm.admin.verbs.target import Target
 from crm.workflows.protect import nodes
-
-if TYPE_CHECKING:
-    from crm.admin.verbs.target import Target
 
 
 def copies(target: Target, names: Iterable[str], agent: str, guest: str) -> dict[str, Copy]:

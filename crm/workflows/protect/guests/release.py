@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from agents.common.foreign_text import command_line
 from agents.services.guests.facts import MACHINE, Order
+from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.resources import state_in, state_of
-from crm.admin.verbs.target import local_node
+from crm.admin.verbs.target import Target, local_node
 from crm.forecast.review.dependencies import Dependencies
 from crm.workflows.driver.plan import Report, Run, Work
 from crm.workflows.protect import nodes, release
@@ -19,10 +19,6 @@ from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.guests import hosts, resources
 from crm.workflows.protect.service import allowed, ids
 from crm.workflows.wizards.recipes import WizardError
-
-if TYPE_CHECKING:
-    from crm.admin.editing.configuration import Configuration
-    from crm.admin.verbs.target import Target
 
 
 @dataclass(frozen=True, slots=True)

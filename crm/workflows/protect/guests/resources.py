@@ -3,7 +3,9 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from lxml.etree import _Element
 
 from agents.common import known_agents
 from agents.common.known_agents import Kind
@@ -22,9 +24,6 @@ from crm.policy.values import truthy
 from crm.workflows.protect import resources
 from crm.workflows.protect.access.resources import keep_last
 from crm.workflows.protect.service import Service, services
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 _AGENTS: Final = {MACHINE: VirtualMachine, CONTAINER: Container}
 WARMUP_S: Final = 90
