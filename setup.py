@@ -44,7 +44,7 @@ class WheelWithPrograms(bdist_wheel):
 
 class ModulesWithManual(build_py):
     def run(self) -> None:
-        """Also copy the pages to where `crm help` reads them (crm/admin/manual/topics.py), and former files."""
+        """Also copy the pages to where `crm help` reads them (crm/admin/manual/topics.py)."""
         super().run()
         if not self.editable_mode:
             pages = Path(self.build_lib, "crm/admin/manual/pages")
@@ -53,8 +53,6 @@ class ModulesWithManual(build_py):
                 copy = pages / page.relative_to("docs")
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(page, copy)
-            # A keeper outlives an upgrade. Up to 0.5.0 it loads these files late, and knows no table of former paths.
-            shutil.copytree("install/former", self.build_lib, dirs_exist_ok=True)
 
 
 def data_files() -> list[tuple[str, list[str]]]:

@@ -24,7 +24,6 @@ import earlier
 import labs
 from quiet_site import both_sites
 
-from agents.common.former_paths import find_successor
 from crm.shell.lab.client import ask
 from crm.shell.lab.layout import Lab
 
@@ -52,8 +51,7 @@ def programs(lab: Lab, node: str) -> dict[int, str]:
     for pid in ask(lab, "pids", node=node)["pids"]:
         with suppress(OSError):
             if match := _PROGRAM.search(Path(f"/proc/{pid}/cmdline").read_text()):
-                module = match[1] or match[2]
-                found[pid] = find_successor(module) or module  # Both releases then share a row.
+                found[pid] = match[1] or match[2]
             elif Path(f"/proc/{pid}/comm").read_text() == "postgres\n":
                 found[pid] = SERVER
     return found

@@ -20,6 +20,4 @@ The packages are layers. Each imports only those above it in this list, and `age
 Read `policy.schedule` first. docs/internals/architecture.md has the picture.
 """
 
-import agents  # noqa: F401 - it keeps the former paths of this package's modules working
-
 __version__ = "0.6.0"

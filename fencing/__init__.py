@@ -5,5 +5,3 @@ Read `core` first. `devices` and `topology` say which device can fence which nod
 
 The fence agents do have I/O. They are `cloud/`, `plug/`, `poison/`, `libvirt_hosts` and the programs in `plugins/`.
 """
-
-import agents  # noqa: F401 - it keeps the former paths of this package's modules working

@@ -16,5 +16,3 @@
 
 Read `membership.node` first: it passes each event to the parts.
 """
-
-import agents  # noqa: F401 - it keeps the former paths of this package's modules working

@@ -43,7 +43,7 @@ _TROUBLES: Final[dict[object, Trouble]] = {
 Json = Mapping[str, Any]
 
 
-def _translating(request: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+def _translating[**Arguments, Result](request: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
     """Turn each failure into a ProviderError."""
 
     @wraps(request)

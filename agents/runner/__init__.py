@@ -10,11 +10,6 @@ Read `core` first. Its `Runner` and `run` are public under the name of this pack
     host        runs programs for the steps of a set-up
 """
 
-from agents import offer_names
+lazy from agents.runner.core import Runner, run
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from agents.runner.core import Runner as Runner
-    from agents.runner.core import run as run
-
-offer_names(__name__, "core")
+__all__ = ["Runner", "run"]

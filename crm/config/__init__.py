@@ -21,35 +21,34 @@ As a command: `python -m crm.config check FILE` and `python -m crm.config resolv
     releases                     the release that first knew each feature
 """
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from crm.config.addresses import parse_endpoint
-    from crm.config.loading import example, for_node, load, loads
-    from crm.config.model import (
-        DEFAULT_DEADTIME_MS,
-        DEFAULT_METRICS_PORT,
-        DEFAULT_PORT,
-        MAX_LINKS,
-        MAX_NODES,
-        Agents,
-        Alerts,
-        Api,
-        Config,
-        Endpoint,
-        Events,
-        Link,
-        Metrics,
-        NodeEntry,
-        Paths,
-        Quorum,
-        TieBreaker,
-        Timers,
-        Watchdog,
-    )
-    from crm.config.problems import ConfigError, Problem
-    from crm.config.rendering import render
-    from crm.config.sections import all_keys
-    from crm.config.tiebreakers import QDISK_EXTRA, QDISK_TKO
+# The daemons use other modules of this package, and do without pydantic.
+lazy from crm.config.addresses import parse_endpoint
+lazy from crm.config.loading import example, for_node, load, loads
+lazy from crm.config.model import (
+    DEFAULT_DEADTIME_MS,
+    DEFAULT_METRICS_PORT,
+    DEFAULT_PORT,
+    MAX_LINKS,
+    MAX_NODES,
+    Agents,
+    Alerts,
+    Api,
+    Config,
+    Endpoint,
+    Events,
+    Link,
+    Metrics,
+    NodeEntry,
+    Paths,
+    Quorum,
+    TieBreaker,
+    Timers,
+    Watchdog,
+)
+lazy from crm.config.problems import ConfigError, Problem
+lazy from crm.config.rendering import render
+lazy from crm.config.sections import all_keys
+lazy from crm.config.tiebreakers import QDISK_EXTRA, QDISK_TKO
 
 __all__ = [
     "DEFAULT_DEADTIME_MS",
@@ -83,15 +82,3 @@ __all__ = [
     "parse_endpoint",
     "render",
 ]
-_HOMES = ("model", "problems", "addresses", "sections", "tiebreakers", "loading", "rendering")
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        """Load a name when it is first used. The daemons use other modules of this package, and do without pydantic."""
-        from importlib import import_module
-
-        homes = (import_module(f"{__name__}.{each}") for each in _HOMES if name in __all__)
-        if home := next((each for each in homes if hasattr(each, name)), None):
-            return getattr(home, name)
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

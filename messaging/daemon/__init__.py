@@ -1,5 +1,1 @@
 """Connects the core of a node with its links, its disk, its clock and its crm. Read `main` first."""
-
-from agents import offer_names
-
-offer_names(__name__, "main")

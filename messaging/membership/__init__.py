@@ -2,7 +2,3 @@
 
 `failure_detector` decides which nodes are alive, `views` agrees on views, and `ordering` orders the messages of a view.
 """
-
-from agents import offer_names
-
-offer_names(__name__, "views")

@@ -91,16 +91,12 @@ def test_each_module_that_is_started_or_loaded_by_name_can_be_imported(named):
     code = f"import importlib, sys; [importlib.import_module(each) for each in {modules}]; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert set(modules) <= set(loaded)
-    assert "agents.common.former_paths" not in loaded
 
 
 def test_a_name_below_one_of_our_packages_is_that_of_a_present_module(named):
     """A name with one dot may also be a method of the API, a logger or a file, such as `crm.sock`."""
-    from agents.common.former_paths import find_former
-
     others = named - set(MODULES)
     assert [name for name in others if name.count(".") > 1 and name.rpartition(".")[0] not in MODULES] == []
-    assert [name for name in others if find_former(name)] == []
 
 
 def test_each_file_that_a_shell_agent_loads_exists():

@@ -4,7 +4,7 @@ docs/ is the only source. setup.py copies its pages into the wheel, and a checko
 """
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
@@ -54,25 +54,17 @@ def find(word: str) -> Topic | None:
     """Return the topic of that name, or None.
 
     `manual` is the table of contents. A page needs no folder if it is in the guide, or if no other has its name.
-    Messages of older members say `docs/guide/quorum.md`, or name a page that has moved, so these work too.
-    `PAGE#ANCHOR` is a section.
+    The path of its file works too, such as `docs/guide/quorum.md`. `PAGE#ANCHOR` is a section.
     """
     if entry := entries().get(word):
         return Topic(FINDINGS, entry)
-    known, former = pages(), former_pages()
+    known = pages()
     page, _, anchor = word.partition("#")
-    name = _full_name(CONTENTS if page == "manual" else page.removeprefix("docs/").removesuffix(".md"), known | former)
+    name = _full_name(CONTENTS if page == "manual" else page.removeprefix("docs/").removesuffix(".md"), known)
     if name is None:
         return None
-    name, anchor = _present_place(name, anchor, former)
     topic = Topic(name, known[name].read_text("utf-8"))
     return _section(topic, anchor) if anchor else topic
-
-
-def former_pages() -> dict[str, str]:
-    """Return the present address of each page or section that has moved, by its former address."""
-    lines = Path(__file__).with_name("former_pages.txt").read_text("utf-8").splitlines()
-    return dict(line.split() for line in lines if line and not line.startswith("#"))
 
 
 def _full_name(name: str, names: Collection[str]) -> str | None:
@@ -82,15 +74,6 @@ def _full_name(name: str, names: Collection[str]) -> str | None:
             return each
     matches = [each for each in names if each.endswith(f"/{name}")]
     return matches[0] if len(matches) == 1 else None
-
-
-def _present_place(page: str, anchor: str, former: Mapping[str, str]) -> tuple[str, str]:
-    """Return the page and the anchor at which a page or its section is now."""
-    if section := former.get(f"{page}#{anchor}"):
-        page, _, anchor = section.partition("#")
-        return page, anchor
-    page, _, beginning = former.get(page, page).partition("#")
-    return page, anchor or beginning
 
 
 def _section(topic: Topic, anchor: str) -> Topic:

@@ -1,5 +1,1 @@
 """Builds the crm of one node from its parts, and answers how the node is. Read `assembly` first."""
-
-from agents import offer_names
-
-offer_names(__name__, "assembly")

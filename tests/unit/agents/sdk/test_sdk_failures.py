@@ -198,7 +198,7 @@ def test_an_agent_uses_the_libraries_of_another_python_and_none_of_vigil(worksho
 
 
 def test_the_sdk_has_the_syntax_of_the_oldest_python_that_it_promises():
-    used = ("__init__", "common/secrecy", "common/durations", "common/former_paths", "common/process/programs")
+    used = ("__init__", "common/secrecy", "common/durations", "common/process/__init__", "common/process/programs")
     for file in (*AGENTS_DIR.glob("sdk/*.py"), *(AGENTS_DIR / f"{each}.py" for each in used)):
         assert ast.parse(file.read_text(), feature_version=(3, 9)).body
 
