@@ -179,11 +179,11 @@ class Operation:
     agent: AgentId
     action: str
     resource: str
-    parameters: Mapping[str, str] = field(default_factory=dict)
-    meta: Mapping[str, str] = field(default_factory=dict)
+    parameters: Mapping[str, str] = frozendict()
+    meta: Mapping[str, str] = frozendict()
     timeout_ms: int = 20_000
     interval_ms: int = 0
-    environment: Mapping[str, str] = field(default_factory=dict)
+    environment: Mapping[str, str] = frozendict()
     node: str = ""
     secret: frozenset[str] = frozenset()
     """Names of the parameters whose values the administrator keeps outside the CIB."""

@@ -16,7 +16,7 @@ the administrator has set one of them, that value is used, and none is added.
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
@@ -95,7 +95,7 @@ class AgentAbilities:
     plug_names: frozenset[str] = frozenset(HOST_ARGUMENTS)
     on_target: frozenset[str] = frozenset()
     automatic: bool = False
-    advised_ms: Mapping[str, int] = field(default_factory=dict)
+    advised_ms: Mapping[str, int] = frozendict()
     one_machine: bool = False
     method: str = ""
     """How the agent reboots by default: `onoff`, `cycle` (a reset), or "" if it does not say."""
@@ -134,7 +134,7 @@ class Device:
     host_argument: str
     rules: Mapping[str, ActionRule]
     abilities: AgentAbilities
-    delay_base_ms: Mapping[str, int] = field(default_factory=dict)
+    delay_base_ms: Mapping[str, int] = frozendict()
     delay_max_ms: int = 0
     limit: int = 1
     priority: int = 0

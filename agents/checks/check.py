@@ -3,7 +3,7 @@
 import os
 import stat
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import Any, Final
 
@@ -47,7 +47,7 @@ class Check:
 
     kind: str
     subject: str = ""
-    given: Mapping[str, Any] = field(default_factory=dict)
+    given: Mapping[str, Any] = frozendict()
 
     @property
     def key(self) -> tuple[str, str]:
@@ -59,40 +59,40 @@ class Result:
     """What a check has found on one node."""
 
     obstacles: Sequence[HostProblem] = ()
-    shared: Mapping[str, str] = field(default_factory=dict)
+    shared: Mapping[str, str] = frozendict()
     """Values that must be equal on all nodes of the resource."""
-    files: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str] = frozendict()
     """Digests of files that should be equal. "": the file is missing."""
     listens: Sequence[tuple[str, int]] = ()
     """Address and port of the resource's TCP sockets. The address "" stands for all."""
     folders: Sequence[str] = ()
     """Places of its data that the configuration does not name."""
-    stamps: Mapping[str, str] = field(default_factory=dict)
+    stamps: Mapping[str, str] = frozendict()
     """The `stamp` of each path on which the result depends. The check is repeated when one changes."""
     answered: Sequence[str] = ()
     """The URLs at which a client is served."""
-    silence: Mapping[str, Any] = field(default_factory=dict)
+    silence: Mapping[str, Any] = frozendict()
     """The last time in which a client got no answer (`crm.health.checks.silences`)."""
-    settings: Mapping[str, str] = field(default_factory=dict)
+    settings: Mapping[str, str] = frozendict()
     """The marks of `agents.checks.settings`, by path."""
     settings_since_s: int | None = None
     """The time of this node's first look at them. 0: it could not note that. None: it does not compare settings."""
     generated: Sequence[str] = ()
     """The settings that a package has generated on this node (`agents.checks.generated_files`)."""
-    unordered: Mapping[str, str] = field(default_factory=dict)
+    unordered: Mapping[str, str] = frozendict()
     """For each setting whose order means nothing, a digest of its sorted lines (`agents.checks.assignments`)."""
     written: Sequence[str] = ()
     """The places of state that does not follow. One that is in `contents` counts only if the nodes differ there.
 
     A place inside a container has the form CONTAINER:PATH.
     """
-    contents: Mapping[str, str] = field(default_factory=dict)
+    contents: Mapping[str, str] = frozendict()
     """For each place that may only have code: the digests of its present and its recent files, with blanks between."""
     forwarded: Sequence[int] = ()
     """The ports of `listens` that an engine forwards to a container. They pass no input rule of a firewall."""
     own: str = ""
     """The node's own address in the network of the service's address."""
-    open_on: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    open_on: Mapping[str, Sequence[int]] = frozendict()
     """The ports of the service that no firewall closes, by the node at which this one has tried them."""
     chosen: Sequence[str] = ()
     """The places of `written` that the application has chosen itself. On another node, they may belong to others."""
@@ -108,7 +108,7 @@ class Result:
     """The units, containers and processes that work for it. Only the node's own observer gets them."""
     udp: Sequence[tuple[str, int]] | None = None
     """Like `listens`, for the UDP sockets of a running unit. None: unknown, as on a node of 0.5.0."""
-    containers: Mapping[str, str] = field(default_factory=dict)
+    containers: Mapping[str, str] = frozendict()
     """The state of each container of a Compose project, in words."""
     project_folder: str = ""
     """The folder of a project that `crm protect --compose` has taken over."""

@@ -14,7 +14,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from agents.checks import generated_files
@@ -43,7 +43,7 @@ class Test:
 
     words: Sequence[str]
     user: str = ""
-    variables: Mapping[str, str] = field(default_factory=dict)
+    variables: Mapping[str, str] = frozendict()
     folder: str = "/"
     shown: str = ""
     passed: str = ""

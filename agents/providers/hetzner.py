@@ -16,12 +16,10 @@ from agents.common.version import VERSION
 from agents.providers.model import (
     REQUEST_S,
     Account,
-    Arguments,
     Movable,
     Patience,
     Power,
     ProviderError,
-    Result,
     Server,
     Trouble,
     checking_answers,

@@ -104,7 +104,7 @@ class Server:
     addresses: tuple[str, ...]
     power: Power
     state: str
-    labels: Mapping[str, str] = field(default_factory=dict)
+    labels: Mapping[str, str] = frozendict()
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ usual actions.
 import asyncio
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Final
 
 from lxml import etree
@@ -85,7 +85,7 @@ class AgentMetadata:
     ocf_version: str = "1.0"
     shortdesc: str = ""
     longdesc: str = ""
-    parameters: Mapping[str, Parameter] = field(default_factory=dict)
+    parameters: Mapping[str, Parameter] = frozendict()
     actions: tuple[Action, ...] = ()
 
     @property

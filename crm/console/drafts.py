@@ -10,7 +10,7 @@ import re
 import shlex
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 
 from lxml.etree import _Element
@@ -100,7 +100,7 @@ class Examined:
     lost: str = ""
     """Warning about data that a standby lacks, if it would replace its primary; "" if there is none."""
     conflict: EditConflictError | None = None
-    problems: Mapping[str, str] = field(default_factory=dict)
+    problems: Mapping[str, str] = frozendict()
     """The errors in the fields of a form, by their names."""
     work: Work | None = None
     """What a wizard does on the nodes before the commit."""

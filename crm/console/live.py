@@ -91,7 +91,7 @@ class Snapshot:
     writes: frozenset[str] | None = None
     """What access control lists let the user change, as `cib.brief` says it. None: they do not apply."""
     user: str = ""
-    addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    addresses: Mapping[str, tuple[str, ...]] = frozendict()
     """The IP addresses of each service."""
 
     @property

@@ -591,7 +591,7 @@ class ClusterState:
     dc_node: Node | None = None
     before_tickets: ClusterState | None = None  # what listings show: the state without what lost tickets demand
     given_up: frozenset[str] = frozenset()  # remote nodes that the DC must not spare
-    tolerated: Mapping[str, int] = field(default_factory=dict)  # see `history.excuses.tolerated_checks`
+    tolerated: Mapping[str, int] = frozendict()  # see `history.excuses.tolerated_checks`
     postponed: frozenset[tuple[str, str]] = frozenset()  # see `history.excuses.postponed_retries`
     excused: set[HistoryEntry] = field(default_factory=set)  # failures that the outage of a need explains
     spared_remotes: list[Node] = field(default_factory=list)  # see `history.guests` and `history.removed_remotes`

@@ -11,7 +11,7 @@ its rule names the side. Ping targets, and a disk without `master_wins`, may be 
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, fields, replace
 from typing import Any
 
 from messaging.quorum import preference
@@ -42,7 +42,7 @@ class Standing:
     roll: Roll
     seen_all: frozenset[int]
     holder: int | None = None
-    weights: Mapping[int, int] = field(default_factory=dict)
+    weights: Mapping[int, int] = frozendict()
     vote: frozenset[int] = frozenset()
     silent: frozenset[int] = frozenset()
     excused: bool = False

@@ -17,22 +17,26 @@ import _socket as socket
 import os
 import sys
 import time
+lazy from collections.abc import Iterator
+lazy from types import TracebackType
+lazy from typing import Any, Final, Self
 
 from agents.common.ipc import errors, wire
 from agents.common.ipc.errors import ApiError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from types import TracebackType
-    from typing import Any, Final, Protocol, Self
+    from typing import Protocol
+else:
+    Protocol = object  # The tools that agents call start sooner without `typing`.
 
-    class Question(Protocol):
-        """A request that is under way. `close` cancels it."""
 
-        def fileno(self) -> int: ...
+class Question(Protocol):
+    """A request that is under way. `close` cancels it."""
 
-        def close(self) -> None: ...
+    def fileno(self) -> int: ...
+
+    def close(self) -> None: ...
 
 
 DEFAULT_RUN_DIR: Final = "/run/vigil"

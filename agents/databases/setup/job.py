@@ -31,7 +31,7 @@ class Found:
     """The result of an inspection."""
 
     problems: Sequence[str] = ()
-    settings: Mapping[str, str] = field(default_factory=dict)
+    settings: Mapping[str, str] = frozendict()
     """Values that all servers must share, such as `version` and `folder`. The wizard's statements can use them."""
     has_data: bool = False
     """False only if the database is certainly unused."""

@@ -6,7 +6,7 @@ old address to others, so the name is not confirmed until it answers.
 
 import math
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from agents.common.formats.name_attribute import Standing, Verdict
@@ -26,7 +26,7 @@ LEAST_PAUSE_S: Final = 0.25
 class Sight:
     """What the authoritative servers say, by their names. `problem`: why it is unknown which servers there are."""
 
-    answers: Mapping[str, Records] = field(default_factory=dict)
+    answers: Mapping[str, Records] = frozendict()
     silent: tuple[str, ...] = ()
     ttl_s: int = 0
     problem: str = ""

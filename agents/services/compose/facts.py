@@ -97,7 +97,7 @@ class Host:
     """The result of an inspection. `name`: the project of the folder; "" if this node knows none."""
 
     problem: str = ""
-    engine: Mapping[str, str] = field(default_factory=dict)
+    engine: Mapping[str, str] = frozendict()
     """The properties of Docker that have to be equal on both nodes."""
     name: str = ""
     running: bool = False
@@ -107,14 +107,14 @@ class Host:
     free_ports: Sequence[int] = ()
     lacks: Sequence[str] = ()
     survey: Survey = field(default_factory=Survey)
-    containers: Mapping[str, str] = field(default_factory=dict)
+    containers: Mapping[str, str] = frozendict()
     """The state of each container, in words."""
     restarting: Sequence[str] = ()
     listens: Sequence[tuple[str, int]] = ()
     stop_s: int = LEAST_STOP_S
     files: Sequence[str] = ()
-    users: Mapping[str, int] = field(default_factory=dict)
-    groups: Mapping[str, int] = field(default_factory=dict)
+    users: Mapping[str, int] = frozendict()
+    groups: Mapping[str, int] = frozendict()
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Host:

@@ -9,7 +9,7 @@ variables.
 import ipaddress
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Final
 
@@ -39,7 +39,7 @@ class Site:
     root: str
     ip: str
     look: Callable[[str], tuple[str, Kind]]
-    drivers: Mapping[str, str] = field(default_factory=dict)
+    drivers: Mapping[str, str] = frozendict()
 
 
 def read_label(container: Json, name: str) -> str:

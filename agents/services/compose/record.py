@@ -18,7 +18,7 @@ import os
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -38,11 +38,11 @@ class Record:
 
     invocation: Invocation
     node: str
-    images: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    images: Mapping[str, Sequence[str]] = frozendict()
     """The name and the id of each service's image."""
-    seen: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    seen: Mapping[str, Sequence[str]] = frozendict()
     """The ids of each node's containers."""
-    owners: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    owners: Mapping[str, Sequence[int]] = frozendict()
     """User, group and mode of each volume's folder that Docker is about to change (`starting`)."""
     chosen: Sequence[str] = ()
     """The services that the last `crm protect` has taken over."""

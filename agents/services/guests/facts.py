@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet, complete
@@ -40,7 +40,7 @@ class Copy:
     """
 
     running: bool = False
-    parameters: Mapping[str, str] = field(default_factory=dict)
+    parameters: Mapping[str, str] = frozendict()
     problems: Sequence[str] = ()
     starts_at_boot: bool = False
     processor: str = ""
@@ -58,8 +58,8 @@ class Fitness:
     problems: Sequence[str] = ()
     immobile: Sequence[str] = ()
     remarks: Sequence[str] = ()
-    storage: Mapping[str, str] = field(default_factory=dict)
-    readable: Mapping[str, bool] = field(default_factory=dict)
+    storage: Mapping[str, str] = frozendict()
+    readable: Mapping[str, bool] = frozendict()
     image: str = ""
     processor: str = ""
     obstacles: Sequence[HostProblem] = ()

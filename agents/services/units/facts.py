@@ -71,7 +71,7 @@ class Unit:
     """The units that start it even if it is disabled."""
     definition: str = ""
     """A digest of its unit file and drop-ins."""
-    files: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str] = frozendict()
     """Digests of the scripts and settings that it names, by path. "": the file is missing."""
     listens: Sequence[tuple[str, int]] = ()
     """Address and port of its TCP sockets. The address "" stands for all."""
@@ -184,7 +184,7 @@ class Belongings:
     """What an application has on one machine, beside its unit."""
 
     places: Sequence[Place] = ()
-    settings: Mapping[str, str] = field(default_factory=dict)
+    settings: Mapping[str, str] = frozendict()
     """Marks by path, as `agents.checks.node_comparison` takes them."""
     test: str = ""
     with_host_name: Sequence[str] = ()
@@ -202,9 +202,9 @@ class Belongings:
     writers: Mapping[str, Sequence[str]] | None = None
     """The users who may write in each followed place that exists. None: unknown, as on a node of 0.5.0."""
     has_cron: bool = False
-    cron_files: Mapping[str, str] = field(default_factory=dict)
+    cron_files: Mapping[str, str] = frozendict()
     """The files that have only its jobs, each with the unit to which it has moved, or ""."""
-    neighbours: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
+    neighbours: Mapping[str, Mapping[str, bool]] = frozendict()
     """Those of `agents.services.units.neighbours`. Each has its folders in the `places`, and if they have data."""
     generated: Sequence[str] = ()
     """The settings that a package has generated on this machine."""

@@ -4,7 +4,7 @@ import ipaddress
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from itertools import permutations
 from pathlib import Path, PurePosixPath
@@ -192,17 +192,17 @@ class Host:
     """The major version of the module."""
     untested: str = ""
     """Why nobody knows whether DRBD's handlers work."""
-    folders: Mapping[str, Folder] = field(default_factory=dict)
-    users: Mapping[str, int] = field(default_factory=dict)
-    groups: Mapping[str, int] = field(default_factory=dict)
+    folders: Mapping[str, Folder] = frozendict()
+    users: Mapping[str, int] = frozendict()
+    groups: Mapping[str, int] = frozendict()
     maps_ids: bool = True
     links: Sequence[Link] = ()
     minors: Sequence[int] = ()
     ports: Sequence[int] = ()
     """Those that are taken."""
-    volume_groups: Mapping[str, int] = field(default_factory=dict)
+    volume_groups: Mapping[str, int] = frozendict()
     """The free bytes of each."""
-    passed_over: Mapping[str, str] = field(default_factory=dict)
+    passed_over: Mapping[str, str] = frozendict()
     """Why each other volume group cannot be used."""
     file_bytes: int = 0
     file_problem: str = ""

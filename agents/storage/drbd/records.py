@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass
 from enum import StrEnum
 from pathlib import Path
 
@@ -36,7 +36,7 @@ class Record:
     """The service may need the volume. A container has no units that would show that."""
     used: bool = False
     """This node has mounted the volume at its folders."""
-    returned: Mapping[str, int] = field(default_factory=dict)
+    returned: Mapping[str, int] = frozendict()
     """The inode of the complete copy that `crm unprotect` has made of each folder."""
     compared_ns: int = 0
     """The beginning of the last comparison of an original with its copy on the volume."""

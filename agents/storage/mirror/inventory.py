@@ -57,7 +57,7 @@ class Stock:
     owners: Sequence[str] = ()
     mount_points: Sequence[str] = ()
     """Those among the folders, or in them."""
-    private: Mapping[str, str] = field(default_factory=dict)
+    private: Mapping[str, str] = frozendict()
     """The real paths of the roots that systemd has replaced by links, for a unit with `DynamicUser=`."""
     stores: Sequence[str] | None = None
 

@@ -12,8 +12,12 @@ applies the differences as one transaction. If others have changed the configura
 """
 
 import os
+lazy from collections.abc import Callable
 lazy from copy import deepcopy
 lazy from functools import partial
+lazy from typing import Any, Final
+
+lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -25,17 +29,17 @@ lazy from crm.cib import difference, xml
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any, Final, Protocol
+    from typing import Protocol
+else:
+    Protocol = object  # The tools that agents call start sooner without `typing`.
 
-    from lxml.etree import _Element
 
-    class Target(Protocol):
-        """Protocol of a target, with the `call` of `crm.api.client.Client`."""
+class Target(Protocol):
+    """Protocol of a target, with the `call` of `crm.api.client.Client`."""
 
-        def call(self, method: str, /, **params: Any) -> Any: ...
+    def call(self, method: str, /, **params: Any) -> Any: ...
 
-        def close(self) -> None: ...
+    def close(self) -> None: ...
 
 
 ENV_FILE: Final = "CIB_file"

@@ -37,7 +37,7 @@ class Entries:
     title: str = ""
     shown: Changes = field(default_factory=dict)
     typed: Changes = field(default_factory=dict)
-    secrets: Mapping[str, str] = field(default_factory=dict)
+    secrets: Mapping[str, str] = frozendict()
     """`Form.secrets` at first."""
 
     def with_values(self, values: Mapping[str, str]) -> Entries:

@@ -6,7 +6,7 @@ That includes what no field can show, such as rules and comments.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
@@ -47,7 +47,7 @@ class Field:
     help: str = ""
     hint: str = ""
     control: Control = Control.TEXT
-    choices: Mapping[str, str] = field(default_factory=dict)
+    choices: Mapping[str, str] = frozendict()
     type: Type = TEXT
     required: bool = False
 
@@ -97,7 +97,7 @@ class Form:
     write: Callable[[Configuration, Changes], Work | None]
     new: bool = False
     deletes: str = ""
-    secrets: Mapping[str, str] = field(default_factory=dict)
+    secrets: Mapping[str, str] = frozendict()
     """A fingerprint of the true value of each field that hides a secret."""
 
     @property

@@ -1,7 +1,7 @@
 """The page What if: what every single fault would do to each service, now or with an uncommitted change."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from aiohttp import web
@@ -32,7 +32,7 @@ class Answer:
 
     rehearsal: Rehearsal
     results: tuple[Result, ...]
-    worse: Mapping[tuple[tuple[Fault, ...], str], Effect] = field(default_factory=dict)
+    worse: Mapping[tuple[tuple[Fault, ...], str], Effect] = frozendict()
 
     @property
     def down(self) -> int:

@@ -3,7 +3,7 @@ in order.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 from lxml import etree
@@ -222,7 +222,7 @@ class Record:
     """Write a line to the event log. `cause` is the id of the event that led to it (`crm.core.events.causes`)."""
 
     name: str
-    fields: Mapping[str, Any] = field(default_factory=dict)
+    fields: Mapping[str, Any] = frozendict()
     cause: str = ""
 
 

@@ -12,7 +12,7 @@ fenced. Neither has one whose new crm has joined and gone. Before its crm joins,
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lxml import etree
@@ -52,7 +52,7 @@ class FencingJob:
     cause: str = ""
     outlived: bool = False
     rejoined: bool = False
-    devices: Mapping[str, str] = field(default_factory=dict)
+    devices: Mapping[str, str] = frozendict()
     """For unfencing only: the node attributes to write, which describe the devices."""
 
     @property

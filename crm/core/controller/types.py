@@ -1,7 +1,7 @@
 """The controller's settings, and the reports that it gets from the executor. These are plain values."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from crm.cib import xml
@@ -34,15 +34,15 @@ class Settings:
 
     expected_nodes: frozenset[str] = frozenset()
     action_limit: int = 0
-    attributes: Mapping[str, str] = field(default_factory=dict)
+    attributes: Mapping[str, str] = frozendict()
     deadtime_ms: int = 1000
-    votes: Mapping[int, int] = field(default_factory=dict)
+    votes: Mapping[int, int] = frozendict()
     expected_votes: int = 0
-    weights: Mapping[str, int] = field(default_factory=dict)
+    weights: Mapping[str, int] = frozendict()
     cib_lost: bool = False
-    table: Mapping[str, Any] = field(default_factory=dict)
-    places: Mapping[str, bool] = field(default_factory=dict)
-    off: Mapping[str, Any] = field(default_factory=dict)
+    table: Mapping[str, Any] = frozendict()
+    places: Mapping[str, bool] = frozendict()
+    off: Mapping[str, Any] = frozendict()
     resumes: bool = False
     feature_set: str = xml.FEATURE_SET
     remotes_in_use: frozenset[str] = frozenset()

@@ -7,7 +7,7 @@ always safe. The text is only valid until the machine restarts. `statefiles` ens
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Final
 
 from agents.types import AgentError, AgentId, ExecStatus
@@ -44,7 +44,7 @@ class Saved:
     last_call: int
     definition: Order | None
     left: bool = False
-    unfinished: Mapping[str, int] = field(default_factory=dict)
+    unfinished: Mapping[str, int] = frozendict()
     proven: bool = False
     former: Order | None = None
     blind: bool = False

@@ -4,7 +4,7 @@ All times are in milliseconds. `epoch` is the wall clock in seconds, and is only
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from agents.types import AgentId, ExecStatus, Operation
@@ -51,7 +51,7 @@ class Order:
     transition_key: str
     interval_ms: int = 0
     target_rc: int = 0
-    parameters: Mapping[str, str] = field(default_factory=dict)
+    parameters: Mapping[str, str] = frozendict()
     traits: AgentTraits = NO_TRAITS
 
     @property

@@ -12,7 +12,7 @@ attribute, and not before.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final, cast
 
 from lxml import etree
@@ -46,7 +46,7 @@ class FenceConfiguration:
 
     devices: tuple[Device, ...] = ()
     levels: tuple[Level, ...] = ()
-    attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    attributes: Mapping[str, Mapping[str, str]] = frozendict()
     problems: tuple[Problem | LevelProblem, ...] = ()
     agents: frozenset[AgentId] = frozenset()
     timeout_ms: int = 0
@@ -56,7 +56,7 @@ class FenceConfiguration:
     action: FenceAction = FenceAction.REBOOT
     watchdog_ms: int = 0
     """The configured time for fencing by watchdogs; 0 if the cluster derives it."""
-    monitor_ms: Mapping[str, int] = field(default_factory=dict)
+    monitor_ms: Mapping[str, int] = frozendict()
     """The interval of each device's monitor; 0 for none."""
 
     @property

@@ -13,7 +13,7 @@ step of every round may use its whole time limit on each member. Ways that do no
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
 
 from crm.core.fencing.configuration import FenceConfiguration
@@ -36,14 +36,14 @@ class Known:
     - `watchdog_ms`: by node, the time in which its watchdog resets it; 0 if the others cannot rely on that
     """
 
-    hosts: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    failures: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    tested: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    deaf: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    watchdog_ms: Mapping[str, int] = field(default_factory=dict)
+    hosts: Mapping[str, frozenset[str]] = frozendict()
+    failures: Mapping[str, Mapping[str, str]] = frozendict()
+    tested: Mapping[str, frozenset[str]] = frozendict()
+    deaf: Mapping[str, tuple[str, ...]] = frozendict()
+    watchdog_ms: Mapping[str, int] = frozendict()
     deadtime_ms: int | None = None
-    says_off: Mapping[str, Collection[str]] = field(default_factory=dict)
-    cannot_tell: Mapping[str, Collection[str]] = field(default_factory=dict)
+    says_off: Mapping[str, Collection[str]] = frozendict()
+    cannot_tell: Mapping[str, Collection[str]] = frozendict()
 
     def wrong_about(self, name: str) -> list[str]:
         """Return the sentences about the devices that were wrong about this node while it ran."""

@@ -6,7 +6,7 @@ that the cluster would wrongly treat it as fenced. A warning means a problem tha
 """
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from agents.types import AgentId
@@ -42,10 +42,10 @@ class Facts(Known):
     """
 
     enabled: bool = True
-    monitor_ms: Mapping[str, int] = field(default_factory=dict)
-    running: Mapping[str, str] = field(default_factory=dict)
-    silent: Mapping[AgentId, str] = field(default_factory=dict)
-    needed_ms: Mapping[str, int] = field(default_factory=dict)
+    monitor_ms: Mapping[str, int] = frozendict()
+    running: Mapping[str, str] = frozendict()
+    silent: Mapping[AgentId, str] = frozendict()
+    needed_ms: Mapping[str, int] = frozendict()
     registered: tuple[str, ...] = ()
     disk: str = ""
     virtual: bool = False

@@ -7,7 +7,7 @@ both results count (`Stage.rival`). If none may, the services that either side k
 
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lxml.etree import SubElement, _Element
@@ -55,7 +55,7 @@ class Times:
 
     notice_ms: int = 2000
     fence_ms: int = 1000
-    operations: Mapping[tuple[str, str], int] = field(default_factory=dict)
+    operations: Mapping[tuple[str, str], int] = frozendict()
 
     def of(self, action: Action) -> int:
         if action.flags & PSEUDO:
@@ -98,11 +98,11 @@ class Stage:
     """Members that the faults so far have removed."""
     restless: bool = False
     touched: frozenset[str] = frozenset()
-    done_ms: Mapping[str, int] = field(default_factory=dict)
+    done_ms: Mapping[str, int] = frozendict()
     unfenced: Names = frozenset()
     """Lost nodes that are not fenced. Their services wait."""
     survey: Survey = NO_SURVEY
-    fence_waits_ms: Mapping[str, int] = field(default_factory=dict)
+    fence_waits_ms: Mapping[str, int] = frozendict()
     """By node: how long its fencing waits, for a device's delay or for its watchdog."""
     rival: Stage | None = None
     """The result if the other side of a split fences first."""
@@ -113,7 +113,7 @@ class Stage:
     """Hosts and disks that answer no more."""
     doubts: tuple[Doubt, ...] = ()
     """Attributes that the result depends on, and whose values are not known."""
-    stuck: Mapping[str, str] = field(default_factory=dict)
+    stuck: Mapping[str, str] = frozendict()
     """The primitives that stay on a node without its network or disk, each with the reason."""
 
 

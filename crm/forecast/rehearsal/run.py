@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, fields, replace
 from typing import Final
 
 from lxml import etree
@@ -56,7 +56,7 @@ class Result:
     faults: tuple[Fault, ...]
     outcomes: Mapping[str, Outcome]
     restless: bool = False
-    reasons: Mapping[str, str] = field(default_factory=dict)
+    reasons: Mapping[str, str] = frozendict()
     """Reasons why services stay down, after a single fault."""
     depends_on: tuple[str, ...] = ()
     """Sentences about what the cluster does not decide."""

@@ -6,7 +6,7 @@ tell about the time before its beginning.
 
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
@@ -47,7 +47,7 @@ class Answer:
     limits: Sequence[str]
     wholes: Sequence[Row] = ()
     """The rows of the services that consist of several primitives. `rows` has those of all primitives."""
-    part_of: Mapping[str, str] = field(default_factory=dict)
+    part_of: Mapping[str, str] = frozendict()
 
     @property
     def all_rows(self) -> list[Row]:

@@ -5,7 +5,7 @@ have. `ServiceState` remembers the instances that may serve. So a result costs t
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
@@ -75,7 +75,7 @@ class Members:
     complete: bool = False
     """Whether all other members are known to be off."""
     fencing: bool = True
-    losses: Mapping[str, Loss] = field(default_factory=dict)
+    losses: Mapping[str, Loss] = frozendict()
 
 
 class ServiceState:

@@ -86,10 +86,10 @@ class Sandbox:
     agent: AgentId
     paths: AgentPaths
     folder: Path
-    parameters: Mapping[str, str] = field(default_factory=dict)
+    parameters: Mapping[str, str] = frozendict()
     patience_s: float = 0.0
-    timeouts_ms: Mapping[str, int] = field(default_factory=dict)
-    meta: Mapping[str, str] = field(default_factory=dict)
+    timeouts_ms: Mapping[str, int] = frozendict()
+    meta: Mapping[str, str] = frozendict()
     """Meta-attributes for every action."""
     hung: bool = False
     """True if the last run was ended because it did nothing."""

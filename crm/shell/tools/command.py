@@ -16,6 +16,8 @@ first. Rows with an empty help are accepted but not shown.
 import io
 import os
 import sys
+lazy from collections.abc import Callable
+lazy from typing import Final, NoReturn
 
 from agents.common.ipc.errors import ApiError
 from crm.shell.tools import exits
@@ -23,13 +25,8 @@ lazy from crm.admin.verbs.overview import html
 lazy from crm.admin.verbs.xmltext import element, escape
 lazy from crm.shell.tools import versions
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Final, NoReturn
-
-    Row = tuple[str, str, str, str]
-    Table = tuple[str | Row, ...]
+type Row = tuple[str, str, str, str]
+type Table = tuple[str | Row, ...]
 
 COMMON: Final[Table] = (
     "Output Options:",

@@ -6,7 +6,7 @@ there. `crm.health.proof` judges whether those are enough.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
@@ -71,7 +71,7 @@ class Examination:
     configured: Evidence
     units: tuple[str, ...] = ()
     questions: tuple[Question, ...] = ()
-    by_name: Mapping[str, Sequence[Question]] = field(default_factory=dict)
+    by_name: Mapping[str, Sequence[Question]] = frozendict()
     """The questions for each node's own address in a DNS name."""
     unreached: tuple[str, ...] = ()
     """Sentences about the names whose address gives no answer even before the drill."""

@@ -43,7 +43,7 @@ class Way:
     agent: str = ""
     place: str = ""
     part: str = ""
-    fixed: Mapping[str, str] = field(default_factory=dict)
+    fixed: Mapping[str, str] = frozendict()
     takes: tuple[str, ...] = ("user", "password", "options")
     roaming: str = ""
     https: bool = False
@@ -145,10 +145,10 @@ class Request:
     """
 
     way: Way
-    places: Mapping[str, str] = field(default_factory=dict)
+    places: Mapping[str, str] = frozendict()
     user: str = ""
     password: str = field(default="", repr=False)
-    options: Mapping[str, str] = field(default_factory=dict)
+    options: Mapping[str, str] = frozendict()
     arbiter: str = ""
     certificate: str = field(default="", repr=False)
     disk: str = ""

@@ -11,7 +11,7 @@ import stat
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from agents.common.linux import fanotify
@@ -37,7 +37,7 @@ _CLOCK_TICK_S: Final = 1
 class Order:
     """`units`: for each observed unit, the units, containers and processes that work for it."""
 
-    units: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    units: Mapping[str, Sequence[str]] = frozendict()
     mirrored: Sequence[str] = ()
     mounted: Sequence[str] = ()
 

@@ -1,7 +1,7 @@
 """List, restore and discard the files that mirrored folders keep, on all nodes (`agents.storage.mirror.kept_files`)."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Final
 
 from agents.common.ipc import errors
@@ -57,7 +57,7 @@ class Kept:
 
     resource: str
     answers: Mapping[str, Mapping[str, Any]]
-    unasked: Mapping[str, str] = field(default_factory=dict)
+    unasked: Mapping[str, str] = frozendict()
 
     def count(self, node: str = "", place: str = "") -> int:
         """Return the number of files and empty folders."""

@@ -10,7 +10,7 @@ An input that names an action outside the graph is kept: such a synapse never be
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
@@ -139,7 +139,7 @@ class Graph:
     batch_limit: int = 0
     migration_limit: int = -1
     recheck_by: int | None = None
-    attributes: Mapping[str, str] = field(default_factory=dict)
+    attributes: Mapping[str, str] = frozendict()
 
     @property
     def keep_stopped(self) -> list[str]:

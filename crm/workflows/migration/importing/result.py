@@ -3,7 +3,7 @@
 import ipaddress
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Final
 
@@ -110,11 +110,11 @@ class ImportResult:
 
     name: str = ""
     nodes: tuple[FoundNode, ...] = ()
-    settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    settings: Mapping[str, Mapping[str, Any]] = frozendict()
     links: tuple[Mapping[str, Any], ...] = ()
     statements: tuple[str, ...] = ()
     notes: tuple[Note, ...] = ()
-    places: Mapping[str, Place] = field(default_factory=dict)
+    places: Mapping[str, Place] = frozendict()
     change_over: ChangeOver | None = None
 
 
