@@ -12,7 +12,7 @@ from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line, unescape_path, written_path
-from agents.common.linux import mount_table, writability
+from agents.common.linux import mount_table, presence, writability
 
 LOW_SHARE: Final = 0.1
 LOW_BYTES: Final = 2 << 30
@@ -73,7 +73,7 @@ def inspect(written: Iterable[str], used: Iterable[str] = (), warned: Collection
         try:
             place, disk = Path(os.path.realpath(path)), os.statvfs(path)
             _ask_file_system(path)
-            refuses = writability.is_read_only(place if place.is_dir() else place.parent)
+            refuses = writability.is_read_only(place if presence.is_dir(place) else place.parent)
         except OSError as error:  # Other conditions say whether it has to exist.
             if error.errno in LOST:
                 cause = f"the disk of {path} is lost: {error.strerror}"

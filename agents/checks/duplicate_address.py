@@ -16,6 +16,7 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.linux import presence
 from agents.common.net import garp, local_addresses
 from agents.common.net.local_addresses import DROP_IN
 
@@ -73,7 +74,7 @@ def others(addresses: Collection[str]) -> list[HostProblem]:
 
 def returned_keepalived() -> list[HostProblem]:
     """Return an obstacle if keepalived runs on a machine that has changed over from it."""
-    if not DROP_IN.exists() or not (processes := local_addresses.keepalived()):
+    if not presence.exists(DROP_IN) or not (processes := local_addresses.keepalived()):
         return []
     cause = f"keepalived runs again (process {min(processes)}), and can add or remove the cluster's addresses"
     return [HostProblem(Unmet.ADDRESS_TAKEN, cause, "keep it from starting, and repeat `crm takeover keepalived`")]

@@ -17,6 +17,7 @@ from typing import Final
 
 from agents.common.formats import replication_lag
 from agents.common.formats.replication_lag import ReplicationLag
+from agents.common.linux import presence
 from agents.databases import lag_queries
 from agents.databases.lag_queries import Answer, Login, NoAnswer
 from agents.sdk import Agent, NotInstalled, State, parameter
@@ -73,7 +74,7 @@ class Replication(Agent):
         self.file("reached").unlink(missing_ok=True)
 
     def monitor(self) -> State:
-        if not self._state.exists():
+        if not presence.exists(self._state):
             return State.STOPPED
         try:
             self._publish(*self._measure())

@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.linux import presence
 from agents.common.process import programs
 
 QUESTION_LIMIT_S: Final = 4
@@ -76,7 +77,7 @@ def _redis(login: Login) -> Answer:
 
 
 def _mysql(client: str, login: Login) -> Answer:
-    socket = login.socket or next((each for each in _MYSQL_SOCKETS if Path(each).exists()), "")
+    socket = login.socket or next((each for each in _MYSQL_SOCKETS if presence.exists(Path(each))), "")
     command = (client, *(("-S", socket) if socket else ()), *(("-u", login.user) if login.user else ()), "--vertical")
 
     def query(statement: str, renamed: str = "") -> dict[str, str]:

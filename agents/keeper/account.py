@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from agents.common.linux import presence
 from agents.common.process import cpu_weight
 from agents.sdk import AgentFailure, NotInstalled
 
@@ -35,7 +36,7 @@ class Account:
     def make_folder(self, path: Path, mode: int = 0o700) -> None:
         """Create a folder for the user, unless it exists."""
         with privileged():
-            if not path.exists():
+            if not presence.exists(path):
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.mkdir(mode)
                 os.chown(path, self.uid, self.gid, follow_symlinks=False)

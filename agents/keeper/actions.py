@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
 from agents.common.code_root import CODE_ROOT
 from agents.common.formats import monitor_result
+from agents.common.linux import presence
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import AgentFailure, Daemon, NotInstalled, State
 lazy from agents.keeper.cluster import Cluster
@@ -94,14 +95,14 @@ class Actions(CommonParameters):
         self._ask("promote")
 
     def demote(self) -> None:
-        if not Daemon(self).path.exists():
+        if not presence.exists(Daemon(self).path):
             self.start()
         else:
             self._ask("demote")
 
     def monitor(self) -> State:
         keeper = Daemon(self)
-        if keeper.path.exists():
+        if presence.exists(keeper.path):
             if found := monitor_result.read(self.file("verdict"), keeper.pid):
                 if self.ocf_action == "monitor" and self._has_new_password():
                     self.log("the password has changed, and goes to a new keeper")
@@ -137,7 +138,7 @@ class Actions(CommonParameters):
         """Return whether the secret has changed. The cluster cannot know that."""
         known = self.file("password")
         usable = bool(self.password) and self.password.isascii() and self.password.isprintable()
-        return usable and known.exists() and known.read_text(encoding="utf-8") != f"{self.password}\n"
+        return usable and presence.exists(known) and known.read_text(encoding="utf-8") != f"{self.password}\n"
 
     def _new_keeper(self) -> monitor_result.MonitorResult:
         """Start a keeper, and return its first verdict."""
@@ -192,7 +193,7 @@ class Actions(CommonParameters):
 
     def _check_first_start(self) -> None:
         server = self._server()
-        if Daemon(self).path.exists():
+        if presence.exists(Daemon(self).path):
             return
         with server.account.acting():
             if server.processes():

@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.keeper import facts
 from agents.keeper.clock import Clock
 from agents.keeper.facts import Notes
@@ -24,7 +24,7 @@ class Notebook:
     def notes(self) -> Notes:
         if self._notes is None:
             file = self._notes_file
-            self._notes = facts.parse_notes(read(file)) if file.exists() else Notes()
+            self._notes = facts.parse_notes(read(file)) if presence.exists(file) else Notes()
             if self._notes is None:
                 raise NotInstalled(f"{file} is damaged. Remove it; the other nodes have what it said")
         return self._notes
@@ -39,7 +39,7 @@ class Notebook:
 
 
 def entries(folder: Path) -> list[Path]:
-    return sorted(folder.iterdir()) if folder.exists() else []
+    return sorted(folder.iterdir()) if presence.exists(folder) else []
 
 
 def read(path: Path) -> str:
@@ -65,6 +65,6 @@ def log(path: Path, text: str, clock: Clock) -> None:
 def write(path: Path, text: str) -> None:
     """Replace a file. A power cut leaves the old or the new one, and the new one after this has returned."""
     path = Path(os.path.realpath(path))  # For a loop of links, `Path.resolve` raises an error that is no OSError.
-    mode = path.stat().st_mode & 0o777 if path.exists() else path.parent.stat().st_mode & 0o640
+    mode = path.stat().st_mode & 0o777 if presence.exists(path) else path.parent.stat().st_mode & 0o640
     temporary = f"pgsql_tmp.{path.name}"  # pg_basebackup and pg_rewind skip files with this prefix.
     durable.write_atomically(path, text.encode("utf-8", "surrogateescape"), mode=mode, temporary=temporary)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import writability
+from agents.common.linux import presence, writability
 from agents.keeper.files import entries
 
 INSIDE: Final = ".vigil-aside"
@@ -46,7 +46,7 @@ def label(target: Path) -> None:
 
 def remove_if_unused(place: Path) -> None:
     """Remove the hidden folder of a place, unless it holds something."""
-    if (place / INSIDE).exists() and not holds_former_data(place):
+    if presence.exists(place / INSIDE) and not holds_former_data(place):
         shutil.rmtree(place / INSIDE)
 
 
@@ -63,14 +63,14 @@ def is_same_mount(one: Path, other: Path) -> bool:
 
 
 def is_mount_point(place: Path) -> bool:
-    return place.is_dir() and not place.is_symlink() and not is_same_mount(place, place.parent)
+    return presence.is_dir(place) and not presence.is_symlink(place) and not is_same_mount(place, place.parent)
 
 
 def new_folder(place: Path, name: str, prefix: str = "") -> Path:
     """Return an unused path for the data of a place. Inside the place, its name begins with `prefix`."""
     first = place / INSIDE / f"{prefix}{name}" if is_mount_point(place) else Path(f"{place}.{name}")
     found, number = first, 2
-    while found.exists():
+    while presence.exists(found):
         found, number = Path(f"{first}-{number}"), number + 1
     return found
 
@@ -81,7 +81,7 @@ def used_bytes(paths: Iterable[Path]) -> int:
     for each in paths:
         with suppress(OSError):  # A running server removes files.
             total += each.lstat().st_blocks * 512
-            if each.is_dir() and not each.is_symlink():
+            if presence.is_dir(each) and not presence.is_symlink(each):
                 total += used_bytes(each.iterdir())
     return total
 
@@ -131,4 +131,4 @@ def _device(place: Path) -> int:
 
 
 def _existing(place: Path) -> Path:
-    return place if place.exists() else next(each for each in place.parents if each.exists())
+    return place if presence.exists(place) else next(each for each in place.parents if presence.exists(each))

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.linux import presence
 from agents.common.net.check_server import CheckServer, respond
 from agents.network.background import Background
 from agents.runner.systemd import parts
@@ -62,7 +63,7 @@ class ProbePort(Agent):
         return self.process.state(f"the port {self.port} is closed for a unit that is down, or its process hangs")
 
     def is_down(self, unit: str) -> bool:
-        if (_LINKS / f"invocation:{unit}").is_symlink():
+        if presence.is_symlink(_LINKS / f"invocation:{unit}"):
             return False
         try:
             shown = self.run("systemctl", "show", "-p", "ActiveState,Job", "--", unit, timeout_s=SYSTEMD_S)

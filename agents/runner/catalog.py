@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.environment import base_environment
 from agents.runner.paths import SHIPPED_FENCE, SHIPPED_OCF, SHIPPED_PROVIDER, STAND_INS, AgentPaths
 from agents.runner.process import run_process
@@ -34,7 +35,9 @@ def providers(paths: AgentPaths) -> list[str]:
     """Return the providers of OCF agents, sorted."""
     found = {SHIPPED_PROVIDER}
     for folder in paths.provider_folders():
-        found.update(entry.name for entry in _entries(folder) if entry.is_dir() and not entry.name.startswith("."))
+        found.update(
+            entry.name for entry in _entries(folder) if presence.is_dir(entry) and not entry.name.startswith(".")
+        )
     return sorted(found)
 
 
@@ -71,7 +74,7 @@ async def systemd_units(paths: AgentPaths) -> list[str]:
         return []
     except OSError as error:
         raise UnknownUnitsError(f"the units are unknown: systemctl cannot run: {error.strerror}") from None
-    if ended.code is None or ended.timed_out or (ended.code != 0 and BOOTED.is_dir()):
+    if ended.code is None or ended.timed_out or (ended.code != 0 and presence.is_dir(BOOTED)):
         why = f"has not answered in {UNITS_TIMEOUT_MS / 1000:g} s" if ended.timed_out else "has failed"
         raise UnknownUnitsError(f"the units are unknown: systemctl list-unit-files {why}")
     lines = ended.stdout.decode("utf-8", "replace").splitlines() if ended.code == 0 else []
@@ -106,7 +109,7 @@ def _programs(folders: Iterable[Path]) -> list[str]:
         entry.name
         for folder in folders
         for entry in _entries(folder)
-        if not entry.name.startswith(".") and entry.is_file() and os.access(entry, os.X_OK)
+        if not entry.name.startswith(".") and presence.is_file(entry) and os.access(entry, os.X_OK)
     }
     return sorted(found)
 

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import inotify
+from agents.common.linux import inotify, presence
 from agents.common.linux.syscalls import pidfd_open
 from agents.common.net.link_events import LinkEvents
 from agents.runner.systemd.units import unit_name
@@ -92,7 +92,7 @@ class ExitWatch:
         self._inotify = None
 
     def _watch_units(self) -> None:
-        if self._inotify is not None or not self._folder.is_dir():
+        if self._inotify is not None or not presence.is_dir(self._folder):
             return
         descriptor = inotify.create()
         try:

@@ -6,6 +6,7 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.common.process.tool_errors import first_error
 from agents.runner.paths import AgentPaths
@@ -38,7 +39,7 @@ def need(needed: Mapping[str, str], agent: str = "") -> None:
 
 
 def has_systemd() -> bool:
-    return Path("/run/systemd/system").is_dir()
+    return presence.is_dir(Path("/run/systemd/system"))
 
 
 def own_addresses() -> dict[ipaddress.IPv4Interface | ipaddress.IPv6Interface, str]:

@@ -21,6 +21,7 @@ from typing import Final
 
 from agents.common import known_agents
 from agents.common.formats import monitor_result
+from agents.common.linux import presence
 from agents.common.net import health_check
 from agents.common.process import cpu_weight
 from agents.common.process.daemon_thread import in_loose_thread
@@ -65,7 +66,11 @@ def _ask_keeper(operation: Operation, environment: Mapping[str, str]) -> Operati
     """Do the same as `keeper.sh`."""
     files = f"{environment[ENV_RSCTMP]}/{operation.agent.type}-{operation.resource.partition(':')[0]}"
     found, left_s = monitor_result.with_time_left(Path(f"{files}.verdict"))
-    if found is None or found.code not in (OcfCode.OK, OcfCode.RUNNING_PROMOTED) or Path(f"{files}.news").exists():
+    if (
+        found is None
+        or found.code not in (OcfCode.OK, OcfCode.RUNNING_PROMOTED)
+        or presence.exists(Path(f"{files}.news"))
+    ):
         return None
     password = Path(f"{files}.password").read_text(encoding="utf-8")
     if password != f"{environment.get('OCF_RESKEY_password', '')}\n":
@@ -75,7 +80,7 @@ def _ask_keeper(operation: Operation, environment: Mapping[str, str]) -> Operati
 
 def _is_ordinary(state: Path) -> bool:
     """Return whether a check is started, and has no maintenance page to report. The files are in memory."""
-    return state.exists() and not state.with_suffix(".page").exists()
+    return presence.exists(state) and not presence.exists(state.with_suffix(".page"))
 
 
 async def _ask_service(operation: Operation, prepared: Command) -> OperationResult | Command:

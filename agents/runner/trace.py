@@ -11,6 +11,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.paths import DEFAULT_RUN_DIR, AgentPaths
 from agents.types import Operation
 
@@ -34,7 +35,7 @@ def traced(argv: tuple[str, ...], operation: Operation, paths: AgentPaths) -> tu
     """Return the command that also writes a trace. A program that cannot be traced is returned as it is."""
     try:
         with Path(argv[0]).open("rb") as agent:
-            if _SHELL.match(agent.readline(200)) is None or not Path(_BASH).exists():
+            if _SHELL.match(agent.readline(200)) is None or not presence.exists(Path(_BASH)):
                 return argv
         file = _file(operation, paths)
     except OSError:

@@ -6,6 +6,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Daemon, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.parameters import Seconds
@@ -36,7 +37,7 @@ class Process(Agent):
         if f"SIG{self.stop_signal.removeprefix('SIG')}" not in signal.Signals.__members__:
             raise Misconfigured(f"stop_signal is {self.stop_signal!r}, expected a signal such as TERM or INT")
         # The folder may be on shared storage. "Not installed" from a probe would ban the service from the spare node.
-        if self.ocf_action not in ("monitor", "status") and not self.directory.is_dir():
+        if self.ocf_action not in ("monitor", "status") and not presence.is_dir(self.directory):
             raise NotInstalled(f"there is no folder {self.directory}")
         program = self.command.split()[0] if self.command.strip() else ""
         if _PATH.fullmatch(program) and not os.access(program, os.X_OK):

@@ -23,6 +23,7 @@ lazy import asyncio
 lazy import json
 
 from agents.common.formats.maintenance_page import PAGE_ATTRIBUTE
+from agents.common.linux import presence
 from agents.common.net.health_check import FOUND, TIMEOUT_S, is_maintenance_page, problem, record, url_of
 from agents.runner.systemd import parts
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
@@ -84,7 +85,7 @@ class ServiceCheck(Agent):
         self._end_page()
 
     def monitor(self) -> State:
-        if not self.file("state").exists():
+        if not presence.exists(self.file("state")):
             return State.STOPPED
         if self.ocf_action in ("start", "stop"):
             return State.RUNNING
@@ -128,7 +129,7 @@ class ServiceCheck(Agent):
 
     def _end_page(self) -> None:
         """End the time and the report of a maintenance page. An empty file is left while the report stands."""
-        if (file := self.file("page")).exists():
+        if presence.exists(file := self.file("page")):
             with suppress(OSError):  # A stop must not fail for that.
                 file.write_bytes(b"")
                 if self._report("-D"):

@@ -7,6 +7,7 @@ from pathlib import Path
 lazy import jinja2
 lazy from jinja2.sandbox import ImmutableSandboxedEnvironment
 
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.agent import cluster_tool
@@ -37,7 +38,7 @@ class Template(Agent):
     mode: str = parameter("The rights of the file", default="0644")
 
     def validate(self) -> None:
-        if not self.source.is_file():
+        if not presence.is_file(self.source):
             raise NotInstalled(f"there is no template {self.source}")
         if not self.mode.isdigit() or set(self.mode) & {"8", "9"}:
             raise Misconfigured(f"mode is {self.mode!r}, expected rights such as 0644")
@@ -56,7 +57,7 @@ class Template(Agent):
 
     def monitor(self) -> State:
         """Update the file. If that fails, the old file stays in use, and the resource is degraded."""
-        if not self._mark.exists():
+        if not presence.exists(self._mark):
             return State.STOPPED
         try:
             self._renew()
@@ -75,7 +76,7 @@ class Template(Agent):
         A failed reload is repeated next time.
         """
         text, pending = self._render(), self.file("reload")
-        if not self.target.exists() or self.target.read_text(encoding="utf-8", errors="replace") != text:
+        if not presence.exists(self.target) or self.target.read_text(encoding="utf-8", errors="replace") != text:
             new = self.target.with_name(f".{self.target.name}.new")
             try:
                 new.write_text(text, encoding="utf-8")
@@ -89,7 +90,7 @@ class Template(Agent):
             finally:
                 new.unlink(missing_ok=True)
             self.log(f"{self.target} has changed")
-        if pending.exists():
+        if presence.exists(pending):
             if self.reload:
                 self._command(self.reload)
             pending.unlink()

@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar, Final
 
-from agents.common.linux import dlm
+from agents.common.linux import dlm, presence
 from agents.sdk import Agent, AgentFailure, Daemon, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
 from agents.sdk.daemon import LOOK_S, TERM_SHARE
@@ -54,7 +54,7 @@ class DLM(Agent):
             raise Misconfigured('DLM needs corosync: set messaging = "corosync" in vigil.toml')
         if not self.allow_stonith_disabled and self._lacks_fencing():
             raise Misconfigured("DLM needs fencing: set the property fencing-enabled=true")
-        if not dlm.LOCKSPACES.exists():
+        if not presence.exists(dlm.LOCKSPACES):
             self.run("modprobe", "dlm")
         if not CONFIGFS.is_mount():
             self.run("mount", "-t", "configfs", "none", CONFIGFS, check=False)  # systemd may be faster

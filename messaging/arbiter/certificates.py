@@ -23,6 +23,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from agents.common.linux import presence
 from agents.common.linux.durable import write_atomically
 from messaging.errors import SetupError
 
@@ -43,7 +44,7 @@ def make_authority(folder: Path, *, force: bool = False) -> None:
     """Make the authority and the arbiter's own certificate. Raise SetupError if there is one already."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _alone(folder):
-        if (folder / "authority.pem").exists() and not force:
+        if presence.exists(folder / "authority.pem") and not force:
             raise SetupError(f"{folder} is an arbiter's folder already; --force makes all its certificates invalid")
         (folder / "clusters").mkdir(mode=0o700, exist_ok=True)
         for path in (folder / "clusters").glob("*.pem"):
@@ -66,7 +67,7 @@ def add_cluster(folder: Path, cluster: str, *, force: bool = False) -> Path:
     check_name(cluster)
     path = folder / "clusters" / f"{cluster}.pem"
     with _alone(folder):
-        if path.exists() and not force:
+        if presence.exists(path) and not force:
             raise SetupError(f"cluster {cluster} is known already: {path}; --force makes a new one and refuses the old")
         made = _issue(folder, cluster, ExtendedKeyUsageOID.CLIENT_AUTH)
         _write(path, made + (folder / "authority.pem").read_text(encoding="ascii"))
@@ -76,7 +77,7 @@ def add_cluster(folder: Path, cluster: str, *, force: bool = False) -> Path:
 @contextlib.contextmanager
 def _alone(folder: Path) -> Iterator[None]:
     """Lock the folder, so that two commands cannot mix the keys and certificates that they write."""
-    if not folder.is_dir():
+    if not presence.is_dir(folder):
         raise SetupError(f"there is no arbiter in {folder}; make one first: vigil-arbiter init --dir {folder}")
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

@@ -19,6 +19,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from agents.common.linux import presence
 from agents.common.process.log_limit import limit_log
 from agents.common.process.output import accept_every_character
 from messaging.arbiter import certificates
@@ -50,7 +51,7 @@ def main(argv: Sequence[str] | None = None) -> int:
                 _tell_running(folder)
                 _say(f"cluster {arguments.cluster} is refused from now on")
             case "list":
-                if not (folder / "authority.pem").exists():
+                if not presence.exists(folder / "authority.pem"):
                     raise SetupError(f"there is no arbiter in {folder}; make one: vigil-arbiter init --dir {folder}")
                 for name in sorted(certificates.clusters(folder).values()):
                     _say(name)
@@ -129,7 +130,7 @@ def _only_one(folder: Path) -> Iterator[None]:
 
     Raise SetupError if one is running already.
     """
-    if not folder.is_dir():
+    if not presence.is_dir(folder):
         raise SetupError(f"there is no arbiter in {folder}; make one: vigil-arbiter init --dir {folder}")
     with (folder / "pid").open("a", encoding="ascii") as file:
         try:

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from agents.common.linux import presence
 from messaging.effects import CrmAttached, CrmDetached, CrmMulticast, CrmSend, CrmVouched, Event
 from messaging.errors import Malformed, SetupError
 from messaging.types import MessagingEvent
@@ -126,7 +127,7 @@ class LocalServer:
     async def start(self) -> None:
         """Listen on the socket. Raise SetupError if another daemon listens there, or if the folder cannot be used."""
         self.path.parent.mkdir(parents=True, exist_ok=True)
-        if self.path.exists():
+        if presence.exists(self.path):
             if _answers(self.path):
                 raise SetupError(f"another messaging daemon of this node listens on {self.path}")
             self.path.unlink()

@@ -26,6 +26,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from agents.common.linux import presence
 from agents.common.linux.devices import leads_elsewhere
 from agents.common.process.clock import now_ms
 from agents.common.process.disk_thread import DiskThread, result_of
@@ -129,7 +130,7 @@ def make(path: str, cluster: str, label: str, *, force: bool = False) -> Label:
     if len(label) > MAX_LABEL:
         raise SetupError(f"a label has up to {MAX_LABEL} characters, got {len(label)}")
     try:
-        if not Path(path).exists():
+        if not presence.exists(Path(path)):
             Path(path).touch(mode=0o600)
         if stat.S_ISREG(Path(path).stat().st_mode) and Path(path).stat().st_size == 0:
             os.truncate(path, DISK_SIZE)

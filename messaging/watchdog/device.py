@@ -28,6 +28,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from agents.common.linux import presence
 from messaging.config import MessagingConfig
 from messaging.errors import SetupError
 from messaging.watchdog.core import Commit, Effect, Feed, Health, Say, WatchdogCore, presumed_ms
@@ -199,7 +200,7 @@ class Watchdog:
         self._counting = config.run_dir / "watchdog-counts"
         """Names the device that counts on after this daemon, with the requested and the real timeout."""
         self._inherited = False
-        self._core = WatchdogCore(config.watchdog, self._mark.exists(), _text(self._mark))
+        self._core = WatchdogCore(config.watchdog, presence.exists(self._mark), _text(self._mark))
         self._device: Device | None = None
         self._trouble = ""
 

@@ -8,6 +8,8 @@ import os
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.linux import presence
+
 SLACK: Final = 0.1
 """A verdict lasts longer by this part of its time, so that most rounds need not write it."""
 _UPTIME: Final = Path("/proc/uptime")
@@ -44,7 +46,7 @@ def with_time_left(path: Path) -> tuple[MonitorResult | None, float]:
     """Return the same as `of_living`, and the seconds until it expires."""
     verdict, pid, until_s = _fields(path)
     left_s = until_s - _uptime_s()
-    return verdict if left_s > 0 and Path(f"/proc/{pid}").exists() else None, left_s
+    return verdict if left_s > 0 and presence.exists(Path(f"/proc/{pid}")) else None, left_s
 
 
 def _parsed(path: Path, keeper: int | None) -> tuple[MonitorResult | None, int]:

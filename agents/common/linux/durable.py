@@ -10,6 +10,8 @@ import contextlib
 import os
 from pathlib import Path
 
+from agents.common.linux import presence
+
 
 def write_atomically(
     path: Path, data: bytes, *, mode: int = 0o600, recycle: bool = False, name: str = "new", temporary: str = ""
@@ -20,7 +22,7 @@ def write_atomically(
     processes that share a file. `temporary`: that whole name.
     """
     fresh, spare = path.with_name(temporary or f".{path.name}.{name}"), path.with_name(f".{path.name}.old")
-    if recycle and fresh.exists() and fresh.stat().st_nlink > 1:
+    if recycle and presence.exists(fresh) and fresh.stat().st_nlink > 1:
         fresh.unlink()  # after a crash it could be the present content
     write_in_place(fresh, data, 0 if recycle else os.O_TRUNC, mode)
     if recycle:
@@ -36,7 +38,7 @@ def write_atomically(
 
 def write(path: Path, text: str, mode: int = 0o644) -> None:
     """Replace a text file that other programs read, and make its folder if that is missing."""
-    if not path.parent.exists():
+    if not presence.exists(path.parent):
         path.parent.mkdir()
         flush(path.parent.parent)
     write_atomically(path, text.encode("utf-8"), mode=mode)
@@ -64,7 +66,7 @@ def delete(path: Path) -> None:
 
 def make_folder(folder: Path) -> None:
     """Create a folder for its owner alone, with its parents."""
-    missing = [each for each in (folder, *folder.parents) if not each.exists()]
+    missing = [each for each in (folder, *folder.parents) if not presence.exists(each)]
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     for each in missing:
         flush(each.parent)

@@ -11,6 +11,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.linux import presence
 from agents.common.net import garp
 
 Address = IPv4Address | IPv6Address
@@ -76,7 +77,7 @@ def _is_on(index: int, nic: str | None) -> bool:
             return True
         folder = Path("/sys/class/net", name)
         kinds = re.findall(r"DEVTYPE=(\w+)", (folder / "uevent").read_text(encoding="utf-8", errors="replace"))
-        return (folder / f"lower_{nic}").exists() and kinds in ([], ["macvlan"])
+        return presence.exists(folder / f"lower_{nic}") and kinds in ([], ["macvlan"])
     except OSError:  # The interface has gone.
         return False
 

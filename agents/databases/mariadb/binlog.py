@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.mariadb import gtids
 from agents.databases.mariadb.data_folder import DataFolder
 from agents.databases.mariadb.gtids import Gtids
@@ -63,7 +64,7 @@ def expire(session: Session, folder: DataFolder, base: Path, now_s: float) -> No
 def _put_back(base: Path) -> None:
     for held in base.parent.glob(f"{_HELD}{base.name}.*"):
         file = held.with_name(held.name.removeprefix(_HELD))
-        if not file.exists():
+        if not presence.exists(file):
             held.rename(file)
         elif file.samefile(held):
             held.unlink()

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.formats.replication_record import Condition, ReplicationRecord
+from agents.common.linux import presence
 from agents.common.process.tool_errors import first_error_in
 from agents.databases.mariadb import foreign_files
 from agents.databases.mariadb.backup_channel import MAX_MESSAGE_BYTES, BackupChannel
@@ -82,7 +83,9 @@ class Copying(BackgroundRepair):
             sizes = {folder.path: size_bytes + set_aside.used_bytes(folder.path.glob("ib_logfile*"))}
             superseded = superseded and not folder.notes.past.outside
             disposable = superseded or self._is_unfinished
-            crowded = not disposable and sum(Path(each, "mysql").exists() for each in folder.notes.kept) >= MANY_KEPT
+            crowded = (
+                not disposable and sum(presence.exists(Path(each, "mysql")) for each in folder.notes.kept) >= MANY_KEPT
+            )
             wanted = {folder.path: 2 * sizes[folder.path]} if crowded else sizes
             self._check_room(wanted, self._content(), disposable=disposable)
             self._total_bytes = size_bytes
@@ -97,7 +100,9 @@ class Copying(BackgroundRepair):
         # This file has the settings with which the data were written, such as the plugin with their keys.
         settings = f"--defaults-file={folder.unfinished / 'backup-my.cnf'}"
         yield from self._run(program("mariadb-backup"), settings, "--prepare", f"--target-dir={folder.unfinished}")
-        if clashing := [path for each in entries(folder.unfinished) if (path := folder.path / each.name).exists()]:
+        if clashing := [
+            path for each in entries(folder.unfinished) if presence.exists(path := folder.path / each.name)
+        ]:
             yield from self._set_aside(folder.path.resolve(), clashing, superseded=False, precious=True)
         for each in entries(folder.unfinished):
             each.rename(folder.path / each.name)
@@ -122,7 +127,7 @@ class Copying(BackgroundRepair):
 
     @property
     def _is_unfinished(self) -> bool:
-        return self._folder.notes.stage is Stage.COPYING and self._folder.unfinished.exists()
+        return self._folder.notes.stage is Stage.COPYING and presence.exists(self._folder.unfinished)
 
     def _content(self) -> list[Path]:
         return foreign_files.of_database(
@@ -273,7 +278,7 @@ def _family(address: str) -> socket.AddressFamily:
 
 def size_of_copy(datadir: Path) -> int:
     """Return the bytes of the tables. A backup has no binary logs."""
-    databases = (each for each in set_aside.content(datadir) if each.is_dir())
+    databases = (each for each in set_aside.content(datadir) if presence.is_dir(each))
     return set_aside.used_bytes(
         each.resolve() for each in (*databases, *datadir.glob("ibdata*"), *datadir.glob("undo*"))
     )

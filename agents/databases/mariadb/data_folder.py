@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.mariadb import facts, gtids
 from agents.databases.mariadb.facts import Life
 from agents.databases.mariadb.gtids import Gtids
@@ -37,7 +38,7 @@ class DataFolder(Notebook):
             self._life = life
 
     def has_database(self) -> bool:
-        return (self.path / "mysql").is_dir() and not self.unfinished.exists()
+        return presence.is_dir(self.path / "mysql") and not presence.exists(self.unfinished)
 
     def content(self) -> list[Path]:
         return [each for each in entries(self.path) if each.name != "lost+found"]
@@ -64,7 +65,7 @@ class DataFolder(Notebook):
 
     def backup_note(self) -> Path | None:
         """Return the file that mariadb-backup has left, if the agent has not yet run these data."""
-        return next(filter(Path.exists, (self.path / "mariadb_backup_info", self.path / "xtrabackup_info")), None)
+        return next(filter(presence.exists, (self.path / "mariadb_backup_info", self.path / "xtrabackup_info")), None)
 
     def outer_logs(self, options: Options) -> list[Path]:
         """Return the binary logs and their index, as far as they are outside the data folder."""
@@ -74,7 +75,7 @@ class DataFolder(Notebook):
         }
         if index := options.values.get("log_bin_index"):
             found.add((self.path / index).with_suffix(".index"))
-        return sorted(each for each in found if each.exists() and not each.is_relative_to(self.path))
+        return sorted(each for each in found if presence.exists(each) and not each.is_relative_to(self.path))
 
 
 def position_of(backup_note: Path) -> Gtids:
@@ -83,4 +84,4 @@ def position_of(backup_note: Path) -> Gtids:
 
 def is_used(datadir: Path) -> bool:
     """Return whether somebody has created a database."""
-    return any(each.is_dir() and each.name not in _OF_THE_SYSTEM for each in datadir.glob("[!.]*"))
+    return any(presence.is_dir(each) and each.name not in _OF_THE_SYSTEM for each in datadir.glob("[!.]*"))

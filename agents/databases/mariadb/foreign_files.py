@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.keeper import set_aside
 from agents.keeper.files import entries
 
@@ -47,4 +48,4 @@ def _is_log(entry: Path) -> bool:
 
 
 def _is_database(entry: Path) -> bool:
-    return entry.is_dir() and not entry.name.startswith(".")
+    return presence.is_dir(entry) and not entry.name.startswith(".")

@@ -14,6 +14,7 @@ from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replica_status import ReplicaStatus, checksum
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import MEANINGS, Condition, ReplicationRecord
+from agents.common.linux import presence
 from agents.databases.mariadb import binlog, disks, facts, required_settings, scheduled_events
 from agents.databases.mariadb.facts import Pulse
 from agents.databases.mariadb.instance import Instance
@@ -195,7 +196,7 @@ class Keeper(DatabaseKeeper):
         instance, primary, watched = self._instance, self._primary, self._server.disks
         lowered = required_settings.text_of(instance.lowered | (primary.lowered if primary else {}))
         warnings = {
-            names.KEPT: ", ".join(each for each in self._folder.notes.kept if Path(each).exists()),
+            names.KEPT: ", ".join(each for each in self._folder.notes.kept if presence.exists(Path(each))),
             names.DISKS: disks.text_of(watched.vital | watched.other) if instance.seen else instance.no_room,
             names.LOWERED if instance.is_promoted else names.UNSYNCED: lowered,
             names.HELD: NOT_YET_WRITABLE if self._awaited else "",

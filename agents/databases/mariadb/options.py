@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import Cause
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.keeper.files import read, write
 from agents.sdk import NotInstalled
@@ -111,7 +112,7 @@ class Options:
     def guard(self, datadir: Path, node: str) -> None:
         """Keep the system's service from starting these data writable."""
         system = Options(bindir=self._path) if self.files else self
-        folder = next(filter(Path.is_dir, map(Path, INCLUDED_FOLDERS)), None)
+        folder = next(filter(presence.is_dir, map(Path, INCLUDED_FOLDERS)), None)
         if folder:
             file, text = folder / "zz-vigil.cnf", _GUARD.format(zlib.crc32(node.encode()) or 1, self.binary_log)
             if read(file) != text and system.datadir.resolve() == datadir.resolve():

@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+from agents.common.linux import presence
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import Misconfigured, parameter
 from agents.sdk.parameters import Seconds
@@ -62,7 +63,7 @@ class Parameters(CommonParameters):
     @property
     def has_pid_file(self) -> bool:
         """Whether the last server has left its file. Until Vigil 0.4, that was among the notes."""
-        return self.pid_file.exists() or (self.notes_dir / "server.pid").exists()
+        return presence.exists(self.pid_file) or presence.exists(self.notes_dir / "server.pid")
 
     @property
     def log_path(self) -> Path:

@@ -3,6 +3,7 @@
 import os
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.postgresql.parameters import Parameters
 from agents.keeper.actions import Actions
 from agents.sdk import NotInstalled
@@ -28,7 +29,7 @@ class PostgreSQL(Parameters, Actions):
         for name in ("postgres", "pg_basebackup", "pg_controldata", "pg_rewind", "psql"):
             if not os.access(self.programs_dir / name, os.X_OK):
                 raise NotInstalled(f"the program {self.programs_dir / name} is not installed")
-        if not self.config_path.is_relative_to(self.pgdata) and not self.config_path.exists():
+        if not self.config_path.is_relative_to(self.pgdata) and not presence.exists(self.config_path):
             raise NotInstalled(f"{self.config_path} does not exist")
         version = self._server().account.run(self.programs_dir / "pg_controldata", "--version").split()[2]
         if float(version[:2]) < OLDEST_VERSION:

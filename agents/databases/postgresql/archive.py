@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.postgresql.data_folder import SKIPPED
 from agents.databases.postgresql.server import Server
 from agents.keeper.files import entries
@@ -100,7 +101,7 @@ class Backlog:
 
     def _mark_ready(self, saved: list[Path]) -> None:
         self._status.mkdir(0o700, exist_ok=True)
-        if not self._link.is_symlink():
+        if not presence.is_symlink(self._link):
             self._link.symlink_to(self.path)
         wanted, present = {self._status / f"{each.name}.ready" for each in saved}, set(self._status.glob("*.ready"))
         for each in wanted - present:
@@ -109,4 +110,4 @@ class Backlog:
             each.unlink()
 
     def _saved(self) -> list[Path]:
-        return [each for each in entries(self.path) if each.is_file() and not each.name.startswith(".")]
+        return [each for each in entries(self.path) if presence.is_file(each) and not each.name.startswith(".")]

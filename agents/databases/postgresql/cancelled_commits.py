@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.postgresql.server import Server
 from agents.keeper.files import read
 from agents.sdk import AgentFailure
@@ -46,7 +47,7 @@ class CancelledCommits:
         with suppress(OSError):
             # The collector may have begun a new file since the last round.
             logs = self._logs()
-            news = {each: self._news(each) for each in {*logs, *self._read} if each.is_file()}
+            news = {each: self._news(each) for each in {*logs, *self._read} if presence.is_file(each)}
             if self._is_blind:
                 self._doubt("log_destination or log_min_messages hides cancelled commits")
             elif any(self._has_warning(text) for text, _ in news.values()):
@@ -91,7 +92,7 @@ class CancelledCommits:
     def _logs(self) -> list[Path]:
         data = self._server.folder.path
         collected = (data / line.partition(" ")[2] for line in read(data / "current_logfiles").splitlines())
-        return [each for each in (self._server.given.log_path, *collected) if each.is_file()]
+        return [each for each in (self._server.given.log_path, *collected) if presence.is_file(each)]
 
 
 def has_warning(text: bytes, language: str, version: str, programs: Path) -> bool:

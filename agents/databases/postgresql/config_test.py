@@ -15,6 +15,7 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.common.process.tool_errors import first_error
 from agents.databases.postgresql.parameters import Parameters
 from agents.databases.postgresql.settings import without
@@ -80,7 +81,7 @@ def objection(given: Parameters, account: Account, values: Mapping[str, str], re
             os.killpg(process.pid, signal.SIGKILL)
             process.wait()
             return ""
-        if (scratch / "postmaster.opts").exists():
+        if presence.exists(scratch / "postmaster.opts"):
             return ""
         reason = first_error(read(scratch / "output").splitlines())
         return re.sub(r"^(FATAL|postgres): +", "", reason) or f"postgres has ended with {process.returncode}"
@@ -103,5 +104,5 @@ def _furnish(scratch: Path, data: Path, removed: Collection[str]) -> None:
     for each in entries(data):
         if each.name == "PG_VERSION" or each.suffix in (".crt", ".key", ".pem", ".crl"):
             (scratch / each.name).symlink_to(each)
-        elif each.name.startswith("pg_") and each.name != "pg_wal" and each.is_dir():
+        elif each.name.startswith("pg_") and each.name != "pg_wal" and presence.is_dir(each):
             (scratch / each.name).mkdir()

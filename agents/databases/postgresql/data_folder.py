@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.postgresql import replay
 from agents.databases.postgresql.control_file import ControlFile, lsn_of, parse_control
 from agents.databases.postgresql.parameters import Parameters
@@ -61,8 +62,8 @@ class DataFolder(Notebook):
 
     def traces(self) -> Traces:
         standby, recovery, label = (self.path / name for name in ("standby.signal", "recovery.signal", "backup_label"))
-        asked = recovery.exists() and recovery.stat().st_mtime_ns >= self.started()
-        return Traces(self.control(), self.had_foreign_start(), standby.exists(), asked, label.exists())
+        asked = presence.exists(recovery) and recovery.stat().st_mtime_ns >= self.started()
+        return Traces(self.control(), self.had_foreign_start(), presence.exists(standby), asked, presence.exists(label))
 
     def had_foreign_start(self) -> bool:
         """Return whether a person has made the last start. Only the agent names the data in an option."""
@@ -72,7 +73,7 @@ class DataFolder(Notebook):
     def started(self) -> int:
         """Return the time of the last start, in nanoseconds."""
         file = self.path / "postmaster.opts"
-        return file.stat().st_mtime_ns if file.exists() else 0
+        return file.stat().st_mtime_ns if presence.exists(file) else 0
 
     def has_unlogged_tables(self) -> bool:
         return any(any(self.path.glob(f"{place}/*/*_init")) for place in ("base", "pg_tblspc/*/*"))
@@ -149,7 +150,12 @@ class DataFolder(Notebook):
         page = (forks[-1].lsn - 1) // PAGE_BYTES * PAGE_BYTES
         number = f"{page >> 32:08X}{page % (1 << 32) // size:08X}"
         old, new = wal / f"{forks[-1].timeline:08X}{number}", wal / f"{newest[:8]}{number}"
-        if old.exists() and new.exists() and _has_page(old, page, size) and not _has_page(new, page, size):
+        if (
+            presence.exists(old)
+            and presence.exists(new)
+            and _has_page(old, page, size)
+            and not _has_page(new, page, size)
+        ):
             new.unlink()
 
     def forget_unreached_timelines(self) -> None:
@@ -164,11 +170,11 @@ class DataFolder(Notebook):
 
     def is_independent(self) -> bool:
         """Return whether the data are neither a standby's nor a base backup."""
-        return not any((self.path / name).exists() for name in ("standby.signal", "backup_label"))
+        return not any(presence.exists(self.path / name) for name in ("standby.signal", "backup_label"))
 
     def forbid_writable_start(self) -> None:
         """Make the next start that of a standby, whoever starts the server. A running primary ignores the file."""
-        if not (signal := self.path / "standby.signal").exists():
+        if not presence.exists(signal := self.path / "standby.signal"):
             write(signal, "")
 
     def allow_writable_start(self) -> None:
@@ -180,12 +186,12 @@ class DataFolder(Notebook):
 
     def linked(self, pattern: str) -> tuple[str, ...]:
         """Return the folders that links in the data folder lead to."""
-        return tuple(str(each.resolve()) for each in self.path.glob(pattern) if each.is_symlink())
+        return tuple(str(each.resolve()) for each in self.path.glob(pattern) if presence.is_symlink(each))
 
     def outer_wal(self) -> str:
         """Return the folder of the WAL, if it is linked or mounted."""
         wal = self.path / "pg_wal"
-        return str(wal.resolve()) if wal.is_symlink() or set_aside.is_mount_point(wal) else ""
+        return str(wal.resolve()) if presence.is_symlink(wal) or set_aside.is_mount_point(wal) else ""
 
     def places(self) -> list[Path]:
         """Return all folders that the server writes to."""
@@ -205,9 +211,9 @@ def _has_page(segment: Path, lsn: int, segment_bytes: int) -> bool:
 def relink(moved: Mapping[Path, Path]) -> None:
     """Let data that were set aside point to their own WAL and tablespaces, and not to those of their replacement."""
     for place, former in moved.items():
-        if (wal := moved.get(place / "pg_wal")) and not (former / "pg_wal").exists():  # It is a mount point.
+        if (wal := moved.get(place / "pg_wal")) and not presence.exists(former / "pg_wal"):  # It is a mount point.
             (former / "pg_wal").symlink_to(wal)
         for link in (former / "pg_wal", *former.glob("pg_tblspc/*")):
-            if link.is_symlink() and (target := moved.get(link.resolve())):
+            if presence.is_symlink(link) and (target := moved.get(link.resolve())):
                 link.unlink()
                 link.symlink_to(target)

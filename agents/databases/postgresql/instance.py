@@ -6,6 +6,7 @@ from typing import Final
 
 from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replication_record import ReplicationRecord
+from agents.common.linux import presence
 from agents.databases.postgresql import promotion_origin
 from agents.databases.postgresql.archive import Backlog
 from agents.databases.postgresql.cancelled_commits import CancelledCommits
@@ -216,7 +217,11 @@ class Instance:
         if self.repairs.doing:
             return
         # A base backup that has never run has a label. So somebody has put these data in the place of the copy.
-        if folder.notes.stage is Stage.COPYING and self.copy.database and not (folder.path / "backup_label").exists():
+        if (
+            folder.notes.stage is Stage.COPYING
+            and self.copy.database
+            and not presence.exists(folder.path / "backup_label")
+        ):
             folder.note(folder.notes.keeping_all()._replace(stage=Stage.READY, era=0, past=Past()))
             self.note_past()
         if known.source and folder.notes.past.restoring:

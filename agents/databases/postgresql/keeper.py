@@ -19,6 +19,7 @@ from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replica_status import ReplicaStatus
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import COPY_ANEW, MEANINGS, Condition, ReplicationRecord
+from agents.common.linux import presence
 from agents.databases.postgresql.config_sync import INSPECT_S, ConfigSync
 from agents.databases.postgresql.instance import Instance
 from agents.databases.postgresql.logical_slots import LogicalSlots
@@ -202,7 +203,7 @@ class Keeper(DatabaseKeeper):
             names.PENDING: ", ".join(self._upkeep.pending),
             names.REJECTED: ", ".join(dict.fromkeys((*self._server.rejected, *self._upkeep.fatal))),
             names.SLOTS: ", ".join(self._logical.single),
-            names.KEPT: ", ".join(each for each in notes.kept if Path(each).exists()),
+            names.KEPT: ", ".join(each for each in notes.kept if presence.exists(Path(each))),
             names.UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
         }
         details = "" if condition is Condition.ENTITLED and not self._awaited else self._details(known)

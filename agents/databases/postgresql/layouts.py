@@ -6,6 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
+
 ROOT = Path("/")
 _PROGRAMS: Final = ("usr/pgsql-{}/bin", "usr/lib/postgresql{}/bin", "usr/lib/postgresql/{}/bin")
 """PostgreSQL's own RPMs, SUSE, and Debian. RHEL has its programs in PATH."""
@@ -27,4 +29,4 @@ def programs_for(pgdata: Path) -> Path:
 def data_folders() -> list[Path]:
     """Return the folders of the RPMs that have a database. Without any, return those that are meant for one."""
     found = sorted(each for pattern in _DATA for each in ROOT.glob(pattern))
-    return [each for each in found if (each / "PG_VERSION").exists()] or found or [ROOT / _DATA[0]]
+    return [each for each in found if presence.exists(each / "PG_VERSION")] or found or [ROOT / _DATA[0]]

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.postgresql.data_folder import DataFolder
 from agents.keeper import set_aside
 from agents.keeper.facts import Stage
@@ -39,7 +40,7 @@ class OwnFiles:
     def save(self, *, wanted: bool = True) -> Iterator[None]:
         """Copy the files, unless an interrupted repair has done so. Those of another database are not `wanted`."""
         stage, new = self._folder.notes.stage, self._partial
-        if not (stage.can_run or (stage is Stage.REWINDING and not self._saved.exists())):
+        if not (stage.can_run or (stage is Stage.REWINDING and not presence.exists(self._saved))):
             return
         yield from self.discard()
         if wanted and (files := self._find()):
@@ -63,7 +64,7 @@ class OwnFiles:
     def discard(self) -> Iterator[None]:
         """Delete the copies. The data folder must have the files."""
         for each in (self._partial, self._saved):
-            if each.exists():
+            if presence.exists(each):
                 yield from self._run("rm", "-rf", "--", each.rename(self._partial))
 
     def _find(self) -> list[Path]:

@@ -7,6 +7,7 @@ lazy import ipaddress  # Most actions do not need it.
 
 from agents.common.durations import milliseconds
 from agents.common.formats import postgresql_settings
+from agents.common.linux import presence
 from agents.databases.postgresql import layouts
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import Misconfigured, parameter
@@ -97,7 +98,7 @@ class Parameters(CommonParameters):
     @cached_property
     def config_path(self) -> Path:
         debian = Path("/etc/postgresql", *self.pgdata.parts[-2:], "postgresql.conf")
-        if not self.config and self.pgdata.is_relative_to("/var/lib/postgresql") and debian.exists():
+        if not self.config and self.pgdata.is_relative_to("/var/lib/postgresql") and presence.exists(debian):
             return debian
         return Path(self.config or self.pgdata / "postgresql.conf")
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.formats.replication_record import Condition, ReplicationRecord
+from agents.common.linux import presence
 from agents.databases.postgresql.data_folder import SKIPPED, relink
 from agents.databases.postgresql.own_files import OwnFiles
 from agents.databases.postgresql.server import Server
@@ -55,7 +56,7 @@ class Repairs(BackgroundRepair):
         self.doing, self._work = Condition.COPYING, self._copy(connection, record, superseded)
 
     def progress(self) -> str:
-        lines = last_lines(self._output) if self.doing and self._output.exists() else []
+        lines = last_lines(self._output) if self.doing and presence.exists(self._output) else []
         found = re.findall(r"\d+/(\d+) kB \((\d+)%\)", " ".join(lines))
         return f"{found[-1][1]}% of {int(found[-1][0]) * 1024 / 1e6:,.0f} MB" if found else self.problem
 
@@ -167,7 +168,7 @@ class Repairs(BackgroundRepair):
             folder.note(folder.notes._replace(stage=Stage.CLEARING, wal=wal, tablespaces=tablespaces))
         if (
             set_aside.content(folder.path) == [link := folder.path / "pg_wal"]
-            and link.is_symlink()
+            and presence.is_symlink(link)
             and folder.notes.wal
         ):
             link.unlink()  # The link only says where the WAL belongs.
@@ -177,7 +178,7 @@ class Repairs(BackgroundRepair):
             if content := [entry for entry in set_aside.content(each) if entry not in places]:
                 if each.stat().st_uid != account.uid:
                     raise AgentFailure(f"{each} does not belong to {self._server.given.user}")
-                if sum(entry.name.startswith("PG_") and entry.is_dir() for entry in content) > 1:
+                if sum(entry.name.startswith("PG_") and presence.is_dir(entry) for entry in content) > 1:
                     raise AgentFailure(f"the tablespace {each} also has data of another version of PostgreSQL")
                 if unfinished:
                     yield from self._run("rm", "-rf", "--", *content)
@@ -206,7 +207,7 @@ def _escaped(path: Path) -> str:
 def _move_up(data: Path, places: Mapping[Path, Path]) -> None:
     """Move a copy from the subfolders in which it has arrived to their places. The data folder is the last of them."""
     for link in (data / "pg_wal", *data.glob("pg_tblspc/*")):
-        if link.is_symlink():
+        if presence.is_symlink(link):
             place = places.get(link.readlink(), link.readlink())
             link.unlink()
             if place != places.get(data, data).resolve() / "pg_wal":  # That is a mount point, and needs no link.

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from agents.common.formats import postgresql_settings
+from agents.common.linux import presence
 from agents.databases.postgresql import config_test, replay, wire
 from agents.databases.postgresql.control_file import LIMITS, lsn_of
 from agents.databases.postgresql.data_folder import DataFolder
@@ -236,7 +237,7 @@ class Server:
 
     def takes_signals(self) -> bool:
         """Return whether the postmaster has written its file. Before it has its handlers, a reload would end it."""
-        return (self.folder.path / "postmaster.pid").exists()
+        return presence.exists(self.folder.path / "postmaster.pid")
 
     def end_recovery(self) -> None:
         """Ask for the promotion. The server first replays all WAL that it has."""
@@ -275,7 +276,7 @@ class Server:
 
     def last_error(self) -> str:
         """Return the end of a sentence, with the log's last error if there is one."""
-        lines = "\n".join(last_lines(self.given.log_path)[-8:]) if self.given.log_path.exists() else ""
+        lines = "\n".join(last_lines(self.given.log_path)[-8:]) if presence.exists(self.given.log_path) else ""
         errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) +(?!the database system is|terminating)(.*)", lines)
         return f"{f': {errors[-1]}' if errors else ''} (see {self.given.log_path})"
 

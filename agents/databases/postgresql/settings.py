@@ -12,6 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.postgresql.parameters import Parameters
 from agents.databases.postgresql.promotion_origin import TARGETS
 from agents.keeper.files import read, write
@@ -150,7 +151,7 @@ def _changed(text: str, values: tuple[tuple[str, str], ...], removed: frozenset[
 
 
 def is_settled(path: Path, now_s: float) -> bool:
-    return path.exists() and abs(now_s - path.stat().st_mtime) >= SETTLED_S
+    return presence.exists(path) and abs(now_s - path.stat().st_mtime) >= SETTLED_S
 
 
 def list_text(names: tuple[str, ...], slack: int = 0) -> str:

@@ -15,6 +15,7 @@ from agents.checks.config_test import Test
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.settings import Settings
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.databases.mariadb.copying import size_of_copy
 from agents.databases.mariadb.data_folder import is_used
 from agents.databases.mariadb.options import INCLUDED_FOLDERS, PACKAGES, Options
@@ -49,7 +50,7 @@ def inspect(job: Job) -> Found:
 
 
 def _has_data(folder: Path) -> bool:
-    return (folder / "mysql").is_dir() and any(folder.glob("mysql/*.frm")) and is_used(folder)
+    return presence.is_dir(folder / "mysql") and any(folder.glob("mysql/*.frm")) and is_used(folder)
 
 
 def processes(parameters: Mapping[str, str]) -> list[int]:
@@ -127,7 +128,9 @@ def room(job: Job) -> Room:
 def offer(job: Job) -> str:
     server = _server(options := Options(), job.folder)
     server.stop()
-    if not (server.folder / "mysql").is_dir():  # RHEL and SUSE create the database at the first start of the service.
+    if not presence.is_dir(
+        server.folder / "mysql"
+    ):  # RHEL and SUSE create the database at the first start of the service.
         server.own(server.folder)
         program = options.program("mariadb-install-db")
         run(program, f"--datadir={server.folder}", f"--user={server.user}", "--skip-test-db", "--skip-log-bin")

@@ -14,6 +14,7 @@ from typing import Any, Final
 from agents.checks.check import Result, stamps
 from agents.checks.problem import HostProblem, Unmet, missing
 from agents.checks.settings import Settings
+from agents.common.linux import presence
 from agents.databases.postgresql import config_test, layouts
 from agents.databases.postgresql.agent import OLDEST_VERSION
 from agents.databases.postgresql.control_file import LIMITS
@@ -52,7 +53,7 @@ def _of_rpm(job: Job) -> dict[str, Any]:
     program = layouts.programs_for(folder) / "postgres"
     need({str(program): "postgresql" if shutil.which("apt-get") else "postgresql-server"})
     need({str(program.with_name("pg_rewind")): "postgresql-contrib"})  # as on SUSE
-    names = ("port", "wal_level") if (folder / "PG_VERSION").exists() else ()
+    names = ("port", "wal_level") if presence.exists(folder / "PG_VERSION") else ()
     own = {name: run(program, "-C", name, "-D", folder) for name in names}
     version = run(program, "--version").split()[2].partition(".")[0]
     return {"pgdata": folder, "version": version, "port": own.get("port", "5432"), "config": own}
@@ -93,7 +94,7 @@ def inspect(job: Job) -> Found:
 def _has_data(folder: Path) -> bool:
     """Return whether a folder has a database with objects of users. Their numbers begin at 16384."""
     names = (each.name for pattern in ("base/*", "base/*/*") for each in folder.glob(pattern))
-    return (folder / "PG_VERSION").exists() and any(each.isdecimal() and int(each) >= 16384 for each in names)
+    return presence.exists(folder / "PG_VERSION") and any(each.isdecimal() and int(each) >= 16384 for each in names)
 
 
 def processes(parameters: Mapping[str, str]) -> list[int]:
@@ -108,7 +109,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     found = [missing("PostgreSQL", "program", each) for each in programs if not shutil.which(each)]
     shared, watched = {}, [config, config.with_name("conf.d"), config.with_name("start.conf")]
     libraries = ""
-    if not found and (folder / "global/pg_control").exists():  # A new copy gets this file last.
+    if not found and presence.exists(folder / "global/pg_control"):  # A new copy gets this file last.
         try:
             watched.append(hba := Path(_setting(given, account, "hba_file")))
             shared["pg_hba.conf"] = _rules(hba)
@@ -154,7 +155,7 @@ def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings | None
     """Yield the settings, once this node has a copy. `lasting` has the server's test, and compares pg_hba.conf."""
     config = _given(parameters).config_path
     found = Settings(lambda path: Path(path).name in ("pg_hba.conf", "postgresql.auto.conf"))
-    yield found.add(map(str, (config, config.with_name("pg_ident.conf")))) if config.exists() else None, None
+    yield found.add(map(str, (config, config.with_name("pg_ident.conf")))) if presence.exists(config) else None, None
 
 
 def _given(parameters: Mapping[str, str]) -> Parameters:
@@ -164,7 +165,7 @@ def _given(parameters: Mapping[str, str]) -> Parameters:
 
 
 def _started_at_boot(folder: Path, debian: Path) -> Iterator[HostProblem]:
-    if not debian.exists():
+    if not presence.exists(debian):
         yield from started_at_boot(*_units(folder))
     elif re.search(r"(?m)^\s*auto\b", read(debian)) and any(started_at_boot("postgresql")):
         cause = "systemd starts the database at boot, without the cluster"
@@ -179,7 +180,7 @@ def _rules(hba: Path) -> str:
 
 def offer(job: Job) -> str:
     instance = _instance(job)
-    if not Path(instance["pgdata"], "PG_VERSION").exists():
+    if not presence.exists(Path(instance["pgdata"], "PG_VERSION")):
         if "configdir" in instance:
             raise StepError(f"{instance['pgdata']} has no database; choose another primary")
         server = _server(instance)  # No RPM creates a database.
@@ -194,12 +195,12 @@ def copy(job: Job) -> None:
     _take_over(instance)
     server = _server(instance)
     link = server.folder / "pg_wal"
-    wal = link.resolve() if link.is_symlink() or set_aside.is_mount_point(link) else None
+    wal = link.resolve() if presence.is_symlink(link) or set_aside.is_mount_point(link) else None
     former = server.set_aside(SKIPPED)
     if wal is not None and former is not None:
         if former_wal := replace(server, folder=wal).set_aside(SKIPPED):
             relink({server.folder.resolve(): former, wal: former_wal})
-        if not link.exists():  # The link tells the agent where the WAL of the new copy belongs.
+        if not presence.exists(link):  # The link tells the agent where the WAL of the new copy belongs.
             link.symlink_to(wal)
 
 

@@ -18,6 +18,7 @@ from agents.checks.config_test import Test
 from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.checks.settings import Settings
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.databases.setup import redis_log
 from agents.databases.setup.job import Found, Job
 from agents.databases.setup.server import ENABLED_UNITS, Server, reach, started_at_boot
@@ -67,7 +68,7 @@ def settings(path: Path, depth: int = 0) -> dict[str, str]:
 
 
 def _configs(product: str) -> list[Path]:
-    return [path for each in _CONFIGS if (path := ETC / each.format(product)).is_file()]
+    return [path for each in _CONFIGS if presence.is_file(path := ETC / each.format(product))]
 
 
 def _product() -> str:
@@ -103,7 +104,7 @@ def _server() -> Server:
 
 def _in_use() -> Path:
     """Return the file with which the data were last written. Ours exists only once the log of changes does."""
-    return _ours() if _ours().exists() else _theirs()
+    return _ours() if presence.exists(_ours()) else _theirs()
 
 
 def _ask(server: Server, *words: str) -> str:
@@ -128,7 +129,7 @@ def inspect(job: Job) -> Found:
         ),
         "redis",
     )
-    if not _theirs().is_file():
+    if not presence.is_file(_theirs()):
         raise StepError(f"it lacks {_theirs()}. On SUSE, copy default.conf.example to default.conf")
     server, own = _server(), settings(_theirs())
     problems = [*server.problems(), *_wrong_settings(own, _theirs())]
@@ -203,17 +204,17 @@ def settings_of(parameters: Mapping[str, str]) -> Iterator[tuple[Settings, Test]
 
 def repair_log() -> str:
     """Let a stopped server start after a power cut. Return what was done, if anything."""
-    if not _theirs().is_file():
+    if not presence.is_file(_theirs()):
         return ""
     server = _server()
     log = redis_log.newest(server.folder, settings(_in_use()))
-    if not log.is_file() or server.processes() or not (zeros := redis_log.trim(log)):
+    if not presence.is_file(log) or server.processes() or not (zeros := redis_log.trim(log)):
         return ""
     return f"removed {zeros} zero bytes that a power cut has left at the end of {log}"
 
 
 def _has_keys(folder: Path) -> bool:
-    files = (each for each in folder.rglob("*") if each.is_file() and each.stat().st_size)
+    files = (each for each in folder.rglob("*") if presence.is_file(each) and each.stat().st_size)
     try:
         check = f"{_product()}-check-rdb"
         return any("] 0 keys read" not in run(check, each) for each in files if each.suffix != ".manifest")
@@ -225,7 +226,9 @@ def offer(job: Job) -> str:
     server = _server()
     if not server.processes():
         snapshot = server.folder / settings(_theirs()).get("dbfilename", "dump.rdb")
-        if _ours().exists() and snapshot.exists():  # It is newer than the log if Redis has run without our file since.
+        if presence.exists(_ours()) and presence.exists(
+            snapshot
+        ):  # It is newer than the log if Redis has run without our file since.
             snapshot.with_name(f"{snapshot.name}.before-vigil.{time.time_ns()}").hardlink_to(snapshot)
         _start(server, _in_use())
     # Only a running server can begin the log. One that starts with `appendonly` ignores its snapshot, and is empty.
@@ -252,7 +255,7 @@ def copy(job: Job) -> None:
 
 
 def finish(job: Job) -> None:
-    if _ours().exists():
+    if presence.exists(_ours()):
         _server().stop()
 
 

@@ -17,7 +17,7 @@ from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
-from agents.common.linux import syscalls
+from agents.common.linux import presence, syscalls
 from agents.keeper import set_aside
 from agents.runner.host import StepError, has_systemd, run
 
@@ -34,7 +34,7 @@ REACH_LIMIT_S: Final = 10
 
 
 def earlier_cluster(notes_dir: Path) -> Iterator[str]:
-    if notes_dir.exists():
+    if presence.exists(notes_dir):
         yield (
             "a cluster has run this database before, and its agent knows the newest copy. Load that configuration "
             f"again, or remove {notes_dir} on all nodes"
@@ -80,7 +80,7 @@ class Server:
             with suppress(OSError):
                 if (each / "comm").read_text().strip() in self.programs:
                     places = (self.folder.resolve(), (each / "cwd").readlink())
-                    same = (place for place in places if place.exists() and (each / "cwd").samefile(place))
+                    same = (place for place in places if presence.exists(place) and (each / "cwd").samefile(place))
                     found |= {int(each.name): place for place in list(same)[:1]}
         return found
 
@@ -148,7 +148,7 @@ class Server:
 
     def own(self, folder: Path, mode: int = 0o755) -> None:
         """Make a folder for the server, unless it exists."""
-        if not folder.is_dir():
+        if not presence.is_dir(folder):
             folder.mkdir(mode, parents=True)
             shutil.chown(folder, self.user, pwd.getpwnam(self.user).pw_gid)
 
@@ -167,7 +167,7 @@ class Server:
             return None
         target = set_aside.new_folder(place, f"before-vigil.{time.strftime('%Y%m%d.%H%M%S')}", prefix)
         for each in (target.parent, target):
-            if not each.exists():
+            if not presence.exists(each):
                 each.mkdir(0o700)
                 os.chown(each, place.stat().st_uid, place.stat().st_gid, follow_symlinks=False)
         set_aside.label(target)

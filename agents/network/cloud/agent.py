@@ -14,6 +14,7 @@ from ipaddress import ip_address
 from typing import ClassVar, Final
 
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.common.net import routed
 from agents.common.process import programs
 from agents.network.cloud import START_S, machine
@@ -95,7 +96,7 @@ class CloudAddress(Agent):
         patience, access = Patience(limit_s), cluster.read_access()
         cloud = access.connect()
         # A constraint repeats a move after each `failure-timeout`. In a known outage, each attempt must be short.
-        is_hopeless = machine.outage_note(self._ip).exists() and cluster.is_held(self._ip)
+        is_hopeless = presence.exists(machine.outage_note(self._ip)) and cluster.is_held(self._ip)
         first = Patience(0 if is_hopeless else min(SILENCE_S, limit_s))
         address = addresses.need_movable(addresses.find(cloud, self._ip, access.server_id, first), self._ip)
         self._carry(form_of(address))

@@ -14,6 +14,7 @@ from typing import Final
 from agents.checks.check import Check, Result
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.network.cloud import machine
 from agents.network.cloud.cluster import Access, AccountError, Cluster, form_of
 from agents.providers import addresses
@@ -100,7 +101,7 @@ class Round:
 
     def _end_outage(self, resource: str, ip: str) -> None:
         """Let the cluster forget the starts that have failed here. Without `failure-timeout`, they would last."""
-        if machine.outage_note(ip).exists():
+        if presence.exists(machine.outage_note(ip)):
             with suppress(ApiError):  # The next round tries again.
                 order = {"resource": resource, "node": self._cluster.node, "operation": "start", "alone": True}
                 self._cluster.client.call("resource.cleanup", **order)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.linux import presence
 from agents.network.director import kernel
 from agents.network.director.balancer import DAMAGED, Balancer, Plan, differing
 from agents.network.director.checks import Check, Kind, dns_query, status_codes
@@ -260,7 +261,7 @@ class Director(Agent):
 
     def monitor(self) -> State:
         if Daemon(self).pid is None:
-            if self.state_file.exists():
+            if presence.exists(self.state_file):
                 raise AgentFailure("the balancer has died, so the servers are not checked any more")
             return State.STOPPED
         report = self._compared()
@@ -295,7 +296,7 @@ class Director(Agent):
     def _pass_on(self, report: Report) -> None:
         """Report the servers that failed or came back since the last monitor, for the node's log and the events."""
         told = self.file("told")
-        before = int(told.read_text() or 0) if told.exists() else 0
+        before = int(told.read_text() or 0) if presence.exists(told) else 0
         news = report.notices[-(report.count - before) :] if report.count > before else ()
         for notice in news:
             if not notice["server"]:

@@ -8,6 +8,7 @@ from typing import Final
 from agents.common.formats.routing_attributes import SESSIONS
 from agents.common.ipc.client import Client, socket_path
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 
 ANSWER_S: Final = 2.0
 
@@ -36,7 +37,7 @@ class Attributes:
             self._client.close()
             # Only a crm that has left on purpose removes both. It leaves the resources in maintenance running.
             socket = Path(socket_path())
-            heard = not socket.exists() and not socket.with_name("attributes.json").exists()
+            heard = not presence.exists(socket) and not presence.exists(socket.with_name("attributes.json"))
         self._asked_s = time.monotonic()
         if heard:
             self._heard_s = self._asked_s

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.linux import presence
 from agents.sdk import Agent, AgentFailure, Daemon, State
 
 ROUND_S: Final = 1.0
@@ -40,7 +41,7 @@ class BaseAgent(Agent):
 
     def process_state(self) -> State:
         """Return whether the process works. Raise AgentFailure if it has died or hangs."""
-        if not self.file("state").exists():
+        if not presence.exists(self.file("state")):
             return State.STOPPED
         if Daemon(self).pid is None:
             said = self.file("log").read_text(encoding="utf-8", errors="replace").splitlines()

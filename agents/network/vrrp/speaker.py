@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NoReturn
 
+from agents.common.linux import presence
 from agents.common.net import garp, local_addresses
 from agents.common.net.local_addresses import Address, plain
 from agents.network.vrrp import handover
@@ -88,7 +89,7 @@ class Speaker:
         known: dict[str, str] = {}
         with suppress(OSError, ValueError):
             known = json.loads((plan.run_dir / "attributes.json").read_bytes())
-        has_any = plan.sign.exists() if plan.sign else bool(self._held)
+        has_any = presence.exists(plan.sign) if plan.sign else bool(self._held)
         # A node that boots waits for its checks. One that has the addresses keeps them meanwhile.
         checked = has_any or all(each.attribute in known for each in plan.tracks)
         facts = Facts(

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.code_root import CODE_ROOT
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.containers.container_names import Named
 
 UNITS: Final = Path("/etc/systemd/system")
@@ -55,7 +55,7 @@ def release(unit: str) -> None:
 
 def carry_out(name: str) -> None:
     """Do the work of the guard with this name, if it is from an earlier boot. Docker has not run since then."""
-    if not (file := UNITS / name).exists():  # systemd remembers a removed unit until its next reload.
+    if not presence.exists(file := UNITS / name):  # systemd remembers a removed unit until its next reload.
         return
     facts = json.loads(file.read_text("utf-8").partition(_FACTS)[2].partition("\n")[0])
     if facts["boot"] != BOOT_ID.read_text("ascii"):

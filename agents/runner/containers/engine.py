@@ -16,6 +16,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
+from agents.common.linux import presence
 from agents.runner.containers.container_names import COMPOSE, DOCKER, PODMAN, Named
 from agents.runner.process import run_process
 
@@ -139,7 +140,9 @@ class Engines:
 
     def behind(self, engine: str) -> str:
         """Return the engine that serves a command. podman can stand in for `docker`."""
-        has_docker = self._program("dockerd") or (RUN / "docker.pid").exists() or (RUN / "snap.docker").exists()
+        has_docker = (
+            self._program("dockerd") or presence.exists(RUN / "docker.pid") or presence.exists(RUN / "snap.docker")
+        )
         return PODMAN if engine == DOCKER and not has_docker else engine
 
     async def containers(self, wanted: Iterable[Named], *, ended_too: bool = True) -> list[Container]:
@@ -181,7 +184,7 @@ class Engines:
         runs = (
             engine == PODMAN
             or has_tasks(engine)
-            or any((RUN / each).exists() for each in ("docker.pid", "snap.docker"))
+            or any(presence.exists(RUN / each) for each in ("docker.pid", "snap.docker"))
         )
         return runs and self._program(engine) is not None
 

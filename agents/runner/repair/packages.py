@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.linux import presence
 from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner.process import run_process
 from agents.runner.repair.repair_context import RepairContext
@@ -149,7 +150,7 @@ class Packages:
 
         def names_it(package: str) -> bool:
             scripts = [self._dpkg / "info" / f"{package}.{each}" for each in ("preinst", "prerm", "postinst")]
-            return any(word.search(_PROSE.sub(b"", each.read_bytes())) for each in scripts if each.exists())
+            return any(word.search(_PROSE.sub(b"", each.read_bytes())) for each in scripts if presence.exists(each))
 
         fresh = (each for each in own if is_clean and _age_s(self._dpkg / "info" / f"{each}.list") < JUST_NOW_S)
         return frozenset((*(each for each in unfinished if each in own or names_it(each)), *fresh))

@@ -22,6 +22,7 @@ from typing import Final
 
 from lxml import etree
 
+from agents.common.linux import presence
 from agents.runner.command import Command
 from agents.types import Operation
 
@@ -104,9 +105,9 @@ def find(name: str, environment: Mapping[str, str] | None = None) -> Plugin | No
     for folder in folders(environment):
         if name.startswith(EXTERNAL):
             path = folder / name
-            if path.is_file() and path.parent == folder / "external":
+            if presence.is_file(path) and path.parent == folder / "external":
                 return Plugin(name, str(path))
-        elif "/" not in name and name not in _LOADERS and (folder / "stonith2" / f"{name}.so").is_file():
+        elif "/" not in name and name not in _LOADERS and presence.is_file(folder / "stonith2" / f"{name}.so"):
             return Plugin(name, STONITH)
     return None
 
@@ -211,6 +212,6 @@ def _sections(plugin: Plugin, output: str) -> tuple[str, str, str, str]:
 
 def _files(folder: Path) -> list[Path]:
     try:
-        return [path for path in folder.iterdir() if path.is_file() and not path.name.startswith(".")]
+        return [path for path in folder.iterdir() if presence.is_file(path) and not path.name.startswith(".")]
     except OSError:
         return []

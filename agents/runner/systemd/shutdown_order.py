@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.process import run_process
 from agents.types import Operation
 
@@ -115,4 +116,4 @@ def _runs_as_unit() -> bool:
         groups = Path("/proc/self/cgroup").read_text(encoding="utf-8")
     except OSError:
         return False
-    return (_SYSTEMD / "system").is_dir() and re.search(r"/(vigild|vigil-remote)\.service\b", groups) is not None
+    return presence.is_dir(_SYSTEMD / "system") and re.search(r"/(vigild|vigil-remote)\.service\b", groups) is not None

@@ -22,6 +22,7 @@ from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.environment import base_environment
 from agents.runner.paths import AgentPaths
 from agents.runner.process import run_process
@@ -86,7 +87,7 @@ def is_enabled(unit: Mapping[str, str]) -> bool:
     folders = (
         each for top in LINK_FOLDERS for kind in ("wants", "requires", "upholds") for each in top.glob(f"*.{kind}")
     )
-    return any((each / name).is_symlink() for each in folders for name in unit["Names"].split())
+    return any(presence.is_symlink(each / name) for each in folders for name in unit["Names"].split())
 
 
 def self_starting(paths: AgentPaths, units: Collection[str]) -> dict[str, list[str]]:

@@ -60,6 +60,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.command import Command, finished
 from agents.runner.diagnosis.agent_output import failed, without_warnings
 from agents.runner.environment import plain_environment
@@ -312,7 +313,7 @@ class SystemdConvention:
         good = {wanted} if action == "start" else {wanted, _KEPT_OFF}
         renamed = _rename_old_drop_in(unit)
         try:
-            if path.exists() and path.read_text(encoding="utf-8", errors="replace") in good:
+            if presence.exists(path) and path.read_text(encoding="utf-8", errors="replace") in good:
                 return renamed
             if wanted:
                 folder.mkdir(exist_ok=True)
@@ -328,11 +329,11 @@ class SystemdConvention:
 
     def is_real(self) -> bool:
         """Return whether systemd runs this machine, and `systemctl` is not a replacement."""
-        return BOOTED.is_dir() and self._paths.systemctl == AgentPaths().systemctl
+        return presence.is_dir(BOOTED) and self._paths.systemctl == AgentPaths().systemctl
 
     def interpret(self, operation: Operation, ended: Ended) -> OperationResult | Operation | None:
         assert ended.code is not None
-        if ended.code != 0 and not BOOTED.is_dir():
+        if ended.code != 0 and not presence.is_dir(BOOTED):
             return _without_systemd(operation, "systemd does not run on this machine")
         if ended.code != 0 and _CUT_OFF.search(ended.stderr):
             return None
@@ -559,7 +560,7 @@ def _survivors(properties: Mapping[str, str]) -> list[str]:
     group = properties.get("ControlGroup", "").strip("/")
     if properties.get("ActiveState") != "failed" or not group or properties.get("KillMode") not in _KILLS_ALL:
         return []
-    top = next((folder / group for folder in _CGROUPS if (folder / group).is_dir()), None)
+    top = next((folder / group for folder in _CGROUPS if presence.is_dir(folder / group)), None)
     found = []
     for folder, _, _ in os.walk(top) if top else ():  # With `Delegate=`, they are in groups below the unit's.
         with suppress(OSError):
@@ -569,7 +570,7 @@ def _survivors(properties: Mapping[str, str]) -> list[str]:
 
 def _without_systemd(operation: Operation, why: str) -> OperationResult:
     """Return the result on a machine without systemd or systemctl. Without systemd no unit can run."""
-    if operation.action == "stop" and not BOOTED.is_dir():
+    if operation.action == "stop" and not presence.is_dir(BOOTED):
         return OperationResult(OcfCode.OK)
     reason = f"{unit_name(operation.agent.type)} cannot run: {why}"
     return OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED, reason)

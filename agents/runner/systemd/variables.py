@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common import secrecy
+from agents.common.linux import presence
 from agents.runner.systemd.parts import Properties, all_properties, commands
 
 SHOW: Final = ("show", "--property=Environment,EnvironmentFiles,ExecStart,ExecStartPre", "--")
@@ -73,7 +74,7 @@ def _assignments(unit: Properties) -> Iterator[tuple[str, str, bool]]:
         yield name, value, False
     for path in (Path(each) for pattern in find_files(unit) for each in sorted(glob.glob(pattern)) or [pattern]):  # noqa: PTH207
         with suppress(OSError):
-            if path.is_file():
+            if presence.is_file(path):
                 with path.open("rb") as file:
                     text = file.read(MAX_BYTES).decode("utf-8-sig", "replace").replace("\0", "").replace("\r\n", "\n")
                 is_private = not _is_public(path.resolve())

@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.systemd.parts import Properties
 
 FORCED: Final = "RestartForceExitStatus"
@@ -36,7 +37,7 @@ def planned_ends(unit: str, ignored: Collection[str], folders: Sequence[Path] = 
     names = dict.fromkeys((unit, re.sub(r"@.*\.", "@.", unit)))
     fragments = [folder / name for name in names for folder in folders]
     drop_ins = {each.name: each for path in reversed(fragments) for each in Path(f"{path}.d").glob("*.conf")}
-    fragment = [each for each in fragments if each.exists()][:1]
+    fragment = [each for each in fragments if presence.exists(each)][:1]
     settings: dict[bytes, bytes] = {}
     for file in (*fragment, *(drop_ins[name] for name in sorted(drop_ins) if name not in ignored)):
         with suppress(OSError):

@@ -7,6 +7,7 @@ from pathlib import Path
 from agents.checks.check import Result, stamps
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.runner.unit_properties import show
 from agents.services.compose import docker, facts
 
@@ -16,7 +17,7 @@ def locate_report(project: str) -> Path:
 
 
 def add_report(result: Result, unit: str) -> Result:
-    if not (project := facts.find_project(unit)) or not (settings := facts.HOME / f"{project}.json").exists():
+    if not (project := facts.find_project(unit)) or not presence.exists(settings := facts.HOME / f"{project}.json"):
         return result
     keeper, file = facts.name_keeper(project), locate_report(project)
     shown, containers = show(keeper), {}
@@ -25,7 +26,7 @@ def add_report(result: Result, unit: str) -> Result:
         start = command_line(("systemctl", "enable", "--now", keeper))
         found = [HostProblem(Unmet.PART_DOWN, cause, "start it", start, item=keeper)]
     else:
-        report = json.loads(file.read_bytes()) if file.exists() else {}
+        report = json.loads(file.read_bytes()) if presence.exists(file) else {}
         lacks = report.get("lacks", {"unknown": "it has not compared its images yet"})
         containers = report.get("containers", {})
         remedy = "if that lasts, see", "crm help recipes/compose"

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
@@ -84,7 +85,7 @@ def request(
     method: str, path: str, body: bytes | Iterable[bytes] | None = None, limit_s: float | None = ANSWER_S, **query: str
 ) -> Iterator[http.client.HTTPResponse]:
     """Yield the engine's answer. Raise StepError or OSError."""
-    if not (RUN / "docker.pid").exists():
+    if not presence.exists(RUN / "docker.pid"):
         raise StepError("Docker does not run; see:  systemctl status docker")
     kind = "application/json" if isinstance(body, bytes) else "application/x-tar"
     with closing(http.client.HTTPConnection("docker")) as connection:
@@ -124,7 +125,7 @@ def locate_images() -> list[Path]:
     """Return the folders to which Docker may write an image."""
     info = call("GET", "/info")
     has_containerd = any("containerd" in value for _, value in info.get("DriverStatus") or ())
-    return [Path(info["DockerRootDir"]), *([CONTAINERD] if has_containerd and CONTAINERD.exists() else [])]
+    return [Path(info["DockerRootDir"]), *([CONTAINERD] if has_containerd and presence.exists(CONTAINERD) else [])]
 
 
 def flush_images() -> None:

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.formats.step_values import known
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.keeper.links import hosts_in
 from agents.runner.host import StepError
 from agents.services.compose import docker, facts, outlook, record
@@ -130,7 +130,7 @@ class Exchange:
         return failed
 
     def _copy(self, image: str) -> None:
-        if (mark := _locate_mark(image)).exists():
+        if presence.exists(mark := _locate_mark(image)):
             with suppress(docker.NotFound):
                 docker.call("DELETE", f"/images/{image}", force="1")
             durable.delete(mark)
@@ -162,7 +162,7 @@ class Exchange:
 
 
 def list_missing(wanted: Mapping[str, str]) -> list[str]:
-    return [each for each in wanted if _locate_mark(each).exists() or not docker.find_image(each)]
+    return [each for each in wanted if presence.exists(_locate_mark(each)) or not docker.find_image(each)]
 
 
 def _locate_mark(image: str) -> Path:

@@ -21,7 +21,7 @@ from xml.etree import ElementTree
 
 from agents.common.ipc.client import Client
 from agents.common.ipc.errors import ApiError
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
@@ -107,7 +107,7 @@ class Keeper:
     def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None) -> None:
         file = checks.locate_report(self._settings.name)
         text = json.dumps({"lacks": lacks, "containers": containers or {}})
-        if not file.exists() or file.read_text("utf-8") != text:
+        if not presence.exists(file) or file.read_text("utf-8") != text:
             durable.write(file, text)
             sys.stderr.writelines(f"{each}\n" for each in lacks.values())
 

@@ -7,6 +7,7 @@ copy counts.
 import os
 from pathlib import Path
 
+from agents.common.linux import presence
 from agents.runner import exit_watch
 from agents.runner.paths import AgentPaths
 from agents.services.compose import facts
@@ -19,7 +20,7 @@ def locate_mark(project: str) -> Path:
 
 
 def is_used(project: str) -> bool:
-    return locate_mark(project).exists()
+    return presence.exists(locate_mark(project))
 
 
 def is_source_of(folder: str | Path) -> bool:

@@ -15,7 +15,7 @@ from typing import Final
 
 from agents.checks.problem import Unmet
 from agents.common.foreign_text import command_line
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.common.secrecy import covered
 from agents.network.cloud import inspection as cloud
 from agents.runner.containers import kept_services
@@ -139,7 +139,7 @@ def list_staying(found: Record, folders: Iterable[str], root: str) -> Iterator[s
 
 
 def _follows(name: str, folder: Path) -> bool:
-    if not folder.exists():
+    if not presence.exists(folder):
         return False
     if mirrored.is_used(name):
         return mirrored.is_source_of(folder)

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import mount_table
+from agents.common.linux import mount_table, presence
 from agents.services.compose.project import Kind
 from agents.storage.mirror.scope import is_within
 
@@ -17,4 +17,4 @@ def look_at(path: str) -> tuple[str, Kind]:
     above = [each for each in mount_table.read_all() if is_within(str(real), each.point)]
     if above and max(reversed(above), key=lambda each: len(each.point)).kind in _OF_NETWORK:
         return str(real), Kind.SHARED
-    return str(real), Kind.FILE if real.exists() and not real.is_dir() else Kind.FOLDER
+    return str(real), Kind.FILE if presence.exists(real) and not presence.is_dir(real) else Kind.FOLDER

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.formats.step_values import known
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.containers.engine import Container
 from agents.services.compose import docker, facts, mirrored
 from agents.services.compose.docker import Invocation
@@ -124,7 +124,9 @@ def note_containers(project: str, node: str) -> Record | None:
         listed = docker.list_containers(project)
         if sorted(each["Id"] for each in listed) == record.seen.get(node):
             return record
-        absent_s = absence.stat().st_mtime if absence.exists() else now_s - time.clock_gettime(time.CLOCK_BOOTTIME)
+        absent_s = (
+            absence.stat().st_mtime if presence.exists(absence) else now_s - time.clock_gettime(time.CLOCK_BOOTTIME)
+        )
         return record.with_containers(node, docker.describe(listed), absent_s, docker.is_newer)
 
     if (found := change(project, edit)) is None:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
@@ -113,7 +113,7 @@ def _add_containers(host: Host, containers: Sequence[Json], found: Record | None
         host,
         running=any(each.running for each in own),
         has_record=found is not None,
-        port=Settings.load(name).port if Settings.locate(name).exists() else 0,
+        port=Settings.load(name).port if presence.exists(Settings.locate(name)) else 0,
         containers=docker.read_states(name),
         restarting=[each.name for each in own if each.starts_at_boot],
         listens=sorted({place for each in own for place in each.ports}),
@@ -188,7 +188,7 @@ def install(order: Order, resolved: str) -> None:
     cluster = json.loads(Path(resolved).read_bytes())
     name, node, own_id = order.name, cluster["node"]["name"], str(cluster["node"]["id"])
     peers = [str(each["id"]) for each in cluster["nodes"] if each["name"] in order.nodes and each["name"] != node]
-    if (file := UNITS / facts.name_unit(name)).exists() and not Settings.locate(name).exists():
+    if presence.exists(file := UNITS / facts.name_unit(name)) and not presence.exists(Settings.locate(name)):
         raise StepError(f"{file} exists; expected no unit with that name")
     Settings(name, order.folder, own_id, peers, order.port, resolved).save()
     if node == order.home:
@@ -255,7 +255,7 @@ def adopt(order: Order) -> None:
 def remove(order: Order) -> None:
     """Leave a plain project, unless `home` names another node. Then leave no container that could start."""
     name, folder = order.name, facts.HOME / order.name
-    if not Settings.locate(name).exists():  # It goes last.
+    if not presence.exists(Settings.locate(name)):  # It goes last.
         return
     if os.path.ismount(folder):
         raise StepError(f"{name} is still on its volume")

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.foreign_text import command_line
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.common.secrecy import covered
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.host import StepError
@@ -104,7 +104,9 @@ def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:
     """
     folders = {key: Path(project.locate_volume(root, each)) for key, each in volumes.items()}
     unknown = {
-        key: each for key, each in folders.items() if each.exists() and not docker.find(f"/volumes/{volumes[key]}")
+        key: each
+        for key, each in folders.items()
+        if presence.exists(each) and not docker.find(f"/volumes/{volumes[key]}")
     }
     stats = {str(each): each.stat() for each in unknown.values()}
     owners = {path: [each.st_uid, each.st_gid, stat.S_IMODE(each.st_mode)] for path, each in stats.items()}
@@ -113,7 +115,7 @@ def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:
         labels = {f"{COMPOSE}.project": name, f"{COMPOSE}.volume": key}
         docker.call("POST", "/volumes/create", {"Name": volumes[key], "Labels": labels})
     for path, (user, group, mode) in noted.owners.items() if noted else ():
-        if Path(path).exists():
+        if presence.exists(Path(path)):
             os.chown(path, user, group)
             Path(path).chmod(mode)
             durable.flush(Path(path))
@@ -171,7 +173,7 @@ def _list_unready(name: str, services: Sequence[str]) -> dict[str, str]:
 
 
 def main(name: str) -> None:
-    if (adoption := locate_adoption(name)).exists():
+    if presence.exists(adoption := locate_adoption(name)):
         adoption.unlink()
         return
     try:

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Any, ClassVar, Final
 
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.errors import say_reason
@@ -84,7 +85,7 @@ class Container(Agent):
         except Wrecked:
             return {"Status": "exited"}
         except NotInstalled:
-            if self.file("started").exists():
+            if presence.exists(self.file("started")):
                 raise AgentFailure("podman is missing, and the container may still run") from None
             return {}
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import forwarding, run_line, storage
 from agents.services.guests.facts import LOCAL, Copy, Fitness, Order
@@ -86,7 +87,9 @@ def check(order: Order) -> Fitness:
             for source, _, written in mounts
             if source and (written or source[0] != "/")
         },
-        readable={each: Path(each).exists() for each in (*files, *(each[0] for each in mounts)) if each[:1] == "/"},
+        readable={
+            each: presence.exists(Path(each)) for each in (*files, *(each[0] for each in mounts)) if each[:1] == "/"
+        },
         image=image.get("Id", ""),
     )
 

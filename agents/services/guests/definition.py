@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.sdk.errors import AgentFailure, Misconfigured
 from agents.services.guests.programs import PROBING_S, virsh
 
@@ -51,7 +51,7 @@ class Definition:
 
     @property
     def exists(self) -> bool:
-        return self._file.exists()
+        return presence.exists(self._file)
 
     @property
     def is_known(self) -> bool:
@@ -63,7 +63,7 @@ class Definition:
 
     @property
     def starts_at_boot(self) -> bool:
-        return (DEFINED / "autostart" / self._file.name).is_symlink()
+        return presence.is_symlink(DEFINED / "autostart" / self._file.name)
 
     def comes_from(self, packed: str) -> bool:
         return self.exists and self._agreed()[1:] == [_digest(packed.encode())]
@@ -129,7 +129,7 @@ class Definition:
             _write(KEPT / f"{self._name}.{self.version()[:8]}.xml", self._file.read_bytes())
 
     def _agreed(self) -> list[str]:
-        return self._note.read_text(encoding="ascii").split() if self._note.exists() else []
+        return self._note.read_text(encoding="ascii").split() if presence.exists(self._note) else []
 
 
 def would_lose_tpm(xml: bytes) -> bool:

@@ -13,6 +13,7 @@ from xml.etree.ElementTree import Element
 
 from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import storage
 from agents.services.guests.definition import Definition, unpack
@@ -59,7 +60,7 @@ def check(order: Order) -> Fitness:
         immobile=immobile,
         remarks=list(_remarks(domain, order.name)),
         storage={path: storage.behind(path) for path, written in paths.items() if written},
-        readable={path: Path(path).exists() for path, written in paths.items() if not written},
+        readable={path: presence.exists(Path(path)) for path, written in paths.items() if not written},
         processor=_processor(host) if passed else "",
     )
 
@@ -122,7 +123,7 @@ def _networks(domain: Element) -> Iterator[HostProblem]:
             if network not in virsh("net-list", "--name", "--autostart").splitlines():
                 cause = f"libvirt's network {network} must be active and start at boot"
                 yield HostProblem(Unmet.NO_NETWORK, cause, "see", "virsh net-list --all", item=network)
-        elif (link := source.get("bridge") or source.get("dev")) and not Path("/sys/class/net", link).exists():
+        elif (link := source.get("bridge") or source.get("dev")) and not presence.exists(Path("/sys/class/net", link)):
             yield HostProblem(Unmet.NO_NETWORK, f"the network interface {link} is missing", item=link)
 
 

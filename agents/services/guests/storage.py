@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import mount_table
+from agents.common.linux import mount_table, presence
 from agents.services.guests.facts import LOCAL, MISSING
 
 _LOCAL_TYPES: Final = frozenset(("ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "tmpfs", "overlay", "vfat"))
@@ -15,7 +15,7 @@ _IDENTITIES: Final = ("dm/uuid", "wwid", "device/wwid", "serial", "loop/backing_
 
 def behind(name: str) -> str:
     path = Path(name)
-    if not path.exists():
+    if not presence.exists(path):
         return MISSING
     if path.is_block_device():
         number = path.stat().st_rdev
@@ -28,7 +28,7 @@ def behind(name: str) -> str:
 
 
 def _device(folder: Path) -> str:
-    disk = folder.parent if (folder / "partition").exists() else folder
+    disk = folder.parent if presence.exists(folder / "partition") else folder
     if disk.name.startswith(("drbd", "rbd", "nbd")):
         return f"a device of {disk.name.rstrip('0123456789')}"
     for name in _IDENTITIES:

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from typing import ClassVar, Final
 
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.sdk import Agent, AgentFailure, State, parameter
 from agents.sdk.agent import cluster_tool, meta
 from agents.sdk.errors import say_reason
@@ -159,7 +160,7 @@ class VirtualMachine(Agent):
         """Have all nodes probed if a person has started the machine anew. The former one may have migrated first."""
         note, pid = self.file("process"), str(Domain(self.name).pid())
         with suppress(AgentFailure, OSError):
-            known = note.read_text() if note.exists() else ""
+            known = note.read_text() if presence.exists(note) else ""
             if pid in (known, "0"):
                 return
             note.write_text(pid)

@@ -14,6 +14,7 @@ from agents.checks.node_comparison import ABSENT
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line, unescape_path
+from agents.common.linux import presence
 from agents.common.net import routed
 from agents.runner.host import has_systemd
 from agents.runner.systemd.triggers import aliases
@@ -69,7 +70,7 @@ def _with_cron_files(result: Result, name: str) -> Result:
     if not is_cron_unit(name):
         return result
     jobs = cron_jobs.CronJobs(name)
-    present = " ".join(each for each in jobs.origins() if jobs.moved(each).exists())
+    present = " ".join(each for each in jobs.origins() if presence.exists(jobs.moved(each)))
     return replace(
         result,
         obstacles=(*result.obstacles, *jobs.obstacles()),

@@ -18,7 +18,7 @@ from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.host import StepError, run
 from agents.services.units.facts import CRON_FILE, CRON_PREFIX, CronFiles, is_cron_unit
 
@@ -72,14 +72,14 @@ exec $program $EXTRA_OPTS
 
 
 def is_installed(root: Path = Path("/")) -> bool:
-    return any((root / each).exists() for each in _PROGRAMS)
+    return any(presence.exists(root / each) for each in _PROGRAMS)
 
 
 def moved_files(root: Path = Path("/")) -> Iterator[tuple[str, str, Path]]:
     """Yield the unit, the former path and the present place of each moved file."""
     for folder in sorted(root.glob(f"etc/{CRON_PREFIX}*/")):
         jobs = CronJobs(f"{folder.name}.service", root)
-        yield from ((jobs.unit, each, jobs.moved(each)) for each in jobs.origins() if jobs.moved(each).exists())
+        yield from ((jobs.unit, each, jobs.moved(each)) for each in jobs.origins() if presence.exists(jobs.moved(each)))
 
 
 class CronJobs:
@@ -110,11 +110,11 @@ class CronJobs:
         for file in (each for each in files if self._has_jobs(each)):
             if re.search(r"(?m)^\s*@reboot", _read(self._old(file))):
                 problems.append(f"{file} has a job for @reboot, which would never run; give that one its own file")
-        is_due = not self._unit_file.exists() or any(
+        is_due = not presence.exists(self._unit_file) or any(
             self._has_jobs(each) or each not in self.origins() for each in files
         )
         return CronFiles(
-            problems, [each for each in files if self._has_jobs(each) or self.moved(each).exists()], is_due
+            problems, [each for each in files if self._has_jobs(each) or presence.exists(self.moved(each))], is_due
         )
 
     def take(self, files: Sequence[str]) -> None:
@@ -139,8 +139,8 @@ class CronJobs:
 
     def give(self) -> None:
         """Put all files back. The unit must not run."""
-        spool = "/var/spool/cron" + "/crontabs" * (self._root / "var/spool/cron/crontabs").is_dir()
-        found = (each for each in self._folder.glob("*/*") if not each.is_dir())
+        spool = "/var/spool/cron" + "/crontabs" * presence.is_dir(self._root / "var/spool/cron/crontabs")
+        found = (each for each in self._folder.glob("*/*") if not presence.is_dir(each))
         paths = (f"{spool if each.parent.name == _USERS else f'/etc/{each.parent.name}'}/{each.name}" for each in found)
         for file in dict.fromkeys((*self.origins(), *filter(CRON_FILE.fullmatch, paths))):
             old, moved = self._old(file), self.moved(file)
@@ -149,7 +149,7 @@ class CronJobs:
             if os.path.lexists(moved):
                 _copy(moved, old)
                 moved.unlink()
-            elif old.exists() and not self._has_jobs(file):
+            elif presence.exists(old) and not self._has_jobs(file):
                 old.unlink()
             self._divert("--remove", file)
         self._unit_file.unlink(missing_ok=True)
@@ -174,14 +174,14 @@ class CronJobs:
     def _has_jobs(self, file: str) -> bool:
         """Return whether the system's cron has more than comments in the old place."""
         with suppress(OSError):
-            return self._old(file).is_file() and bool(_statements(_read(self._old(file))))
+            return presence.is_file(self._old(file)) and bool(_statements(_read(self._old(file))))
         return False
 
     def _collect(self, file: str) -> None:
         """Bring the jobs of the old place into the moved file. Lines below the note are further jobs."""
         old, moved = self._old(file), self.moved(file)
-        text, before = _read(old), _read(moved) if moved.exists() else ""
-        if before and _NOTE in text and not moved.is_symlink():
+        text, before = _read(old), _read(moved) if presence.exists(moved) else ""
+        if before and _NOTE in text and not presence.is_symlink(moved):
             added = [each for each in _statements(text) if each not in before.splitlines()]
             _write(moved, "".join(f"{each}\n" for each in (before.removesuffix("\n"), *added)), like=moved)
             return
@@ -192,14 +192,14 @@ class CronJobs:
     def _periods(self, files: Sequence[str]) -> Iterator[str]:
         """Yield the lines of a crontab for the folders of scripts, with the times of the system's."""
         yield "SHELL=/bin/sh\nPATH=/usr/local/sbin:/usr/local/bin:/sbin:/bin:/usr/sbin:/usr/bin\n"
-        system = _read(crontab) if (crontab := self._root / "etc/crontab").exists() else ""
+        system = _read(crontab) if presence.exists(crontab := self._root / "etc/crontab") else ""
         yield from re.findall(r"(?m)^MAILTO\s*=.*\n", system)
         for name in (each for each in _TIMES if any(file.startswith(f"/etc/{each}/") for file in files)):
             found = re.search(rf"(?m)^((?:[\d*]\S*[ \t]+){{4}}\S+)[ \t]+root\s.*run-parts.*/etc/{name}", system)
             yield f"{found[1] if found else _TIMES[name]} root cd / && run-parts {self._path_of(self._folder / name)}\n"
 
     def _divert(self, action: str, file: str) -> None:
-        if file.startswith("/etc/") and (self._root / "var/lib/dpkg/status").exists():
+        if file.startswith("/etc/") and presence.exists(self._root / "var/lib/dpkg/status"):
             target = self._path_of(self.moved(file))
             admin = f"--admindir={self._root / 'var/lib/dpkg'}"
             run("dpkg-divert", admin, "--local", "--no-rename", "--divert", target, action, file)
@@ -224,7 +224,7 @@ def _write(file: Path, text: str, like: Path | None = None) -> None:
 
 def _copy(source: Path, target: Path) -> None:
     """Replace a file by another one. A symbolic link stays one, and keeps its target."""
-    if not source.is_symlink():
+    if not presence.is_symlink(source):
         _write(target, _read(source), like=source)
         return
     fresh = target.with_name(f".{target.name}.new")

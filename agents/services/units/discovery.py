@@ -13,6 +13,7 @@ from agents.checks import generated_files
 from agents.checks.check import is_in
 from agents.checks.notes import Notes
 from agents.common.foreign_text import escape_path, printable, unescape_path
+from agents.common.linux import presence
 from agents.runner import unit_properties
 from agents.runner.containers.container_names import is_engine
 from agents.runner.host import has_systemd, run
@@ -173,7 +174,7 @@ def _companions(application: UnitSettings, signs: _Signs) -> Iterator[str]:
     for name in sorted(
         {*active} - {unit.name, *unit.parts, *unit.triggers}, key=lambda each: (each.split(".")[-1] != "service", each)
     ):
-        is_local = (ROOT / "etc/systemd/system" / re.sub(r"@.*\.", "@.", name)).exists()
+        is_local = presence.exists(ROOT / "etc/systemd/system" / re.sub(r"@.*\.", "@.", name))
         if name in near or is_local:
             shown = unit_properties.show(name)
             is_job = shown.get("Type") == "oneshot" and shown.get("RemainAfterExit") != "yes"
@@ -233,7 +234,7 @@ def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[_Jobs]:
 
 def _cron_files() -> list[tuple[str, str, Path]]:
     """Return the unit that has taken each file of cron, if one has, the file's usual path, and its present place."""
-    files = sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if each.is_file()})
+    files = sorted({each for pattern in _CRON_FILES for each in ROOT.glob(pattern) if presence.is_file(each)})
     usual = [("", f"/{each.relative_to(ROOT)}", each) for each in files if not _IGNORED.search(each.name)]
     return [*cron_jobs.moved_files(ROOT), *usual]
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.network.cloud import START_S
 from agents.network.cloud import inspection as cloud
 from agents.runner import core, unit_properties
@@ -80,13 +81,13 @@ def _disable(name: str, *, runtime: bool, kept: Sequence[str] = ()) -> None:
     # `systemctl disable` also deletes the link to a unit file in another folder (systemctl(1)). The unit would be gone.
     # The link of an instance would count as enabled, so it returns as one of its template.
     file = _UNIT_FILES / re.sub(r"@.*\.", "@.", name)
-    target = next((each.readlink() for each in (file, _UNIT_FILES / name) if each.is_symlink()), None)
-    links = {each: each.readlink() for each in map(_UNIT_FILES.joinpath, kept) if each.is_symlink()}
+    target = next((each.readlink() for each in (file, _UNIT_FILES / name) if presence.is_symlink(each)), None)
+    links = {each: each.readlink() for each in map(_UNIT_FILES.joinpath, kept) if presence.is_symlink(each)}
     try:
         run("systemctl", "disable", "--no-reload", *(["--runtime"] if runtime else []), "--", name)
     finally:
         for link, former in {**links, file: target}.items():
-            if former and not link.exists():
+            if former and not presence.exists(link):
                 link.symlink_to(former)
     run("systemctl", "daemon-reload")
 

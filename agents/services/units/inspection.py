@@ -18,6 +18,7 @@ from typing import Final
 from agents.checks.check import SCRIPTS
 from agents.checks.problem import HostProblem, Unmet, missing
 from agents.common.foreign_text import command_line
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.runner.host import StepError, has_systemd, run
 from agents.runner.systemd import parts as unit_parts
@@ -94,7 +95,7 @@ def with_family(name: str) -> tuple[Unit, list[Properties]]:
         dead_parts=unit_parts.dead(name, shown) if settled else (),
         enabled_parts=[each for each in parts if "multi-user.target" in unit_parts.named(shown[each], "WantedBy")],
         overridden=overridden(name, unit) if unit.get("NeedDaemonReload") != "yes" else (),
-        guessed=[path for path in guessed if not Path(path).exists()],
+        guessed=[path for path in guessed if not presence.exists(Path(path))],
     )
     return containers.added_to(inspected, family), family
 
@@ -173,16 +174,16 @@ def _missing_paths(name: str, unit: Properties) -> Iterator[HostProblem]:
     for program, _, optional in commands(unit, *_EXECUTED):
         if optional == "yes" or shutil.which(program, path=unit.get("ExecSearchPath") or None):
             continue
-        if Path(program).exists():
+        if presence.exists(Path(program)):
             cause = f"{name} needs the program {program}, which is not executable"
             yield HostProblem(Unmet.PATH_UNUSABLE, cause, path=program)
         else:
             yield missing(name, "program", program)
     folder = unit.get("WorkingDirectory", "")
     made = tuple(f"/{each}" for key in _MADE_AT_START for each in unit.get(key, "").split())
-    if folder.startswith("/") and not Path(folder).is_dir() and not folder.endswith(made):
+    if folder.startswith("/") and not presence.is_dir(Path(folder)) and not folder.endswith(made):
         yield missing(name, "folder", folder)
-    yield from (missing(name, "file", path) for path in _needed_files(unit) if not Path(path).exists())
+    yield from (missing(name, "file", path) for path in _needed_files(unit) if not presence.exists(Path(path)))
     for path in (each for each, is_sure in _scripts(unit) if is_sure and _is_closed_to(unit, each)):
         cause = f"{name} needs the file {path}, which its user {unit['User']} cannot read"
         yield HostProblem(Unmet.PATH_UNUSABLE, cause, "to see the rights", command_line(("namei", "-l", path)), path)
@@ -246,7 +247,7 @@ def _settings(unit: Properties) -> list[str]:
 
 
 def _digest(path: str) -> str:
-    if not Path(path).is_file():
+    if not presence.is_file(Path(path)):
         return ""
     with Path(path).open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()[:16]

@@ -13,6 +13,7 @@ from typing import Final
 
 from agents.checks.notes import Notes
 from agents.checks.settings import Settings
+from agents.common.linux import presence
 from agents.runner.host import has_systemd, run
 from agents.runner.systemd import parts, variables
 from agents.runner.systemd.parts import Properties
@@ -56,7 +57,7 @@ def _code_of(unit: Properties) -> Iterator[str]:
     """Yield the programs, scripts and environment files of a unit, and the folders that are theirs alone."""
     files = []
     for program, line, _ in parts.commands(unit, "ExecStart"):
-        scripts = (each for each in line.split()[1:] if each.startswith("/") and Path(each).is_file())
+        scripts = (each for each in line.split()[1:] if each.startswith("/") and presence.is_file(Path(each)))
         files += [next(scripts, "")] if parts.is_interpreter(program) else [program]
     yield from (*filter(None, files), *variables.find_files(unit))
     folders = (unit.get("WorkingDirectory", "").lstrip("!-"), *map(os.path.dirname, files))

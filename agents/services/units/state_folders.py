@@ -33,6 +33,7 @@ from typing import Final
 from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.replaced_programs import processes_in
 from agents.checks.settings import digest_of
+from agents.common.linux import presence
 from agents.services.units import dispensable, neighbours
 from agents.services.units.facts import Place, is_cron_unit
 from agents.services.units.rights import Rights, account_of, has_person, name_of
@@ -370,7 +371,7 @@ class State:
             for entry in (each for each in entries if not each.is_file(follow_symlinks=False)):
                 if is_scratch_name(entry.name) or entry.path in self._mounts:
                     continue
-                if entry.is_symlink():
+                if presence.is_symlink(entry):
                     yield entry.path
                 else:
                     waiting.append(entry.path)
@@ -444,7 +445,7 @@ class State:
             yield path
             return
         for entry in _entries(path)[:MAX_PLACES]:
-            if not entry.is_symlink() and not is_scratch_name(entry.name):
+            if not presence.is_symlink(entry) and not is_scratch_name(entry.name):
                 yield from self._parts(entry.path)
 
     def _looked_at(self, path: str, why: str, *, is_firm: bool, beside: Iterable[str]) -> Place:

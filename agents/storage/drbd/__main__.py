@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.checks.step_program import serve
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.host import StepError, run
 from agents.storage.drbd import (
     arrival,
@@ -41,7 +41,7 @@ def _guard(order: Order) -> None:
 def _unguard(order: Order) -> None:
     record = records.find(order.name)
     units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
-    files = [each for each in map(records.guard_file, units) if each.exists()]
+    files = [each for each in map(records.guard_file, units) if presence.exists(each)]
     for file in map(records.guard_file, units):  # A power cut may have left only its folder.
         durable.delete(file)
         with suppress(OSError):

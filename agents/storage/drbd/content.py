@@ -23,7 +23,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.keeper import set_aside as aside
 from agents.runner import unit_properties
 from agents.runner.host import StepError, run
@@ -110,7 +110,7 @@ def drop_copies(order: Order) -> None:
 
 
 def is_frozen(name: str) -> bool:
-    return _frozen(name).exists()
+    return presence.exists(_frozen(name))
 
 
 def thaw(name: str) -> None:
@@ -140,22 +140,22 @@ def put_back(name: str) -> None:
         folder, copy = Path(text), _returning(record.volume, text)
         if aside.is_mount_point(folder):
             raise StepError(f"{folder} is still mounted")
-        if copy.exists() and copy.stat().st_ino == inode:
+        if presence.exists(copy) and copy.stat().st_ino == inode:
             set_aside(folder)
             copy.rename(folder)
             durable.flush(folder.parent)
-        if not folder.exists() or folder.stat().st_ino != inode:
+        if not presence.exists(folder) or folder.stat().st_ino != inode:
             raise StepError(f"{copy} is gone. The data are still in {record.volume.store}")
 
 
 def set_aside(folder: Path, like: Path | None = None) -> Path | None:
     """Leave an empty folder at a place. Return the new name of what was there. `like`: gives owner and mode."""
-    if folder.is_symlink() or aside.is_mount_point(folder):
+    if presence.is_symlink(folder) or aside.is_mount_point(folder):
         raise StepError(f"{folder} is a link or a mount point; expected a plain folder")
     kept = None
-    if folder.exists() and any(folder.iterdir()):
+    if presence.exists(folder) and any(folder.iterdir()):
         kept = folder.rename(aside.new_folder(folder, f"{ASIDE}.{time.strftime('%Y%m%d.%H%M%S')}"))
-    if not folder.exists():
+    if not presence.exists(folder):
         folder.mkdir(parents=True)
         if model := kept or like:
             found = model.stat()
@@ -167,7 +167,7 @@ def set_aside(folder: Path, like: Path | None = None) -> Path | None:
 
 def remove_places(name: str, folders: Sequence[str]) -> None:
     """Remove the empty folders at which a container's volume is not mounted (`settings.absence`)."""
-    for each in folders if records.boot_file(name).exists() else ():
+    for each in folders if presence.exists(records.boot_file(name)) else ():
         with suppress(OSError):
             Path(each).rmdir()
 
@@ -211,7 +211,7 @@ def _copy(name: str, pairs: dict[Path, Path], tell: Tell, *, last: bool) -> None
             equal = json.loads(notes.read_bytes())
     notes.unlink(missing_ok=True)
     for source, target in pairs.items():
-        if not source.is_dir() or target.is_symlink():
+        if not presence.is_dir(source) or presence.is_symlink(target):
             raise StepError(f"expected the folders {source} and {target}")
         target.mkdir(0o700, exist_ok=True)
         if last:

@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.common.process import programs
 from agents.runner.host import StepError, run
 from agents.storage.drbd import mounts, records, settings
@@ -161,7 +161,7 @@ def make_file_system(volume: Volume) -> None:
 def remove(record: Record, *, with_disk: bool) -> None:
     """Take DRBD down, and remove all settings. The record goes last."""
     volume = record.volume
-    if Path(volume.device).exists() and volume.resource in run("drbdsetup", "show", "all").split():
+    if presence.exists(Path(volume.device)) and volume.resource in run("drbdsetup", "show", "all").split():
         run("drbdsetup", "down", volume.resource)
     durable.delete(records.resource_file(volume))
     if volume.room != Room.DEVICE:
@@ -212,7 +212,7 @@ def provide(volume: Volume) -> None:
         programs.run(("restorecon", volume.store))
     if text := settings.boot_unit(volume):
         durable.write(_unit(volume), text)
-        if not _wanted(volume).is_symlink():
+        if not presence.is_symlink(_wanted(volume)):
             _wanted(volume).parent.mkdir(exist_ok=True)
             _wanted(volume).symlink_to(_unit(volume))
         run("sync", "--file-system", records.SYSTEMD)

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.foreign_text import command_line, printable
+from agents.common.linux import presence
 from agents.common.process import programs
 from agents.runner.host import StepError, run
 from agents.storage.drbd import disks, records, settings
@@ -90,7 +91,7 @@ def _trial_resource(major: int, commands: str) -> Iterator[Path]:
     drbdadm = ("drbdadm", "-c", configuration)
     with (records.RUN / f"{PROOF}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not store.exists():
+        if not presence.exists(store):
             store.write_bytes(bytes(MIB))
         _take_down(store)  # A check that was killed has left its parts.
         try:

@@ -16,7 +16,7 @@ from typing import Final
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
-from agents.common.linux import mount_table
+from agents.common.linux import mount_table, presence
 from agents.common.net.routed import find_way
 from agents.common.process import programs
 from agents.common.secrecy import covered
@@ -64,7 +64,7 @@ def inspect(order: Order, commands: str = COMMANDS) -> Host:
         problems.append(f"DRBD has a resource {resource_of(order.name)} already; expected another --name")
         problems += [f"if a former volume has left it, see Leftovers in:  {_PAGE}"] * _is_own(resource_of(order.name))
     minors = re.findall(r"(?:/dev/drbd|\bminor\s+)(\d+)", " ".join((text, *map(str, Path("/dev").glob("drbd*")))))
-    disk = next(filter(Path.exists, (records.HOME, records.HOME.parent)))
+    disk = next(filter(presence.exists, (records.HOME, records.HOME.parent)))
     groups, passed_over = _volume_groups() if (order.anew or not record) and not order.device else ({}, {})
     found = replace(
         found,
@@ -103,7 +103,7 @@ def lasting(configured: Collection[str], commands: str = COMMANDS) -> Iterator[H
             yield HostProblem(Unmet.BAD_SETTING, cause, "See Leftovers in", _PAGE, item=volume.resource)
             continue
         needed = [records.resource_file(volume), *([Path(volume.disk)] if record.stage == records.Stage.MADE else [])]
-        for path in (each for each in needed if not each.exists()):
+        for path in (each for each in needed if not presence.exists(each)):
             cause = f"the volume {volume.name} needs {path}, which is missing"
             remedy = f"crm data replace {volume.name} {os.uname().nodename}"
             yield HostProblem(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
@@ -112,7 +112,7 @@ def lasting(configured: Collection[str], commands: str = COMMANDS) -> Iterator[H
             if ports.is_filtered(address, volume.port):
                 cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
                 yield HostProblem(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
-        for unit in (each for each in record.units if not records.guard_file(each).exists()):
+        for unit in (each for each in record.units if not presence.exists(records.guard_file(each))):
             cause = f"{unit} can start without its data, because {records.guard_file(unit)} is missing"
             yield HostProblem(
                 Unmet.BAD_SETTING, cause, "To write it", command_line(("crm", "protect", unit)), item=unit
@@ -146,7 +146,7 @@ def _problems() -> Iterator[str]:
     else:
         yield from _load_problems(coming)
     parts = ("/usr/lib/ocf/resource.d/linbit/drbd", f"{settings.HANDLERS}/crm-fence-peer.sh")
-    if shutil.which("drbdadm") and not all(Path(each).exists() for each in parts):
+    if shutil.which("drbdadm") and not all(presence.exists(Path(each)) for each in parts):
         yield "it lacks DRBD's agent or handlers; install drbd-pacemaker"
 
 
@@ -167,7 +167,7 @@ def _load_problems(coming: str) -> Iterator[str]:
 
 
 def _needs_signed_modules() -> bool:
-    said = "".join(each.read_text(encoding="ascii") for each in ENFORCING if each.exists())
+    said = "".join(each.read_text(encoding="ascii") for each in ENFORCING if presence.exists(each))
     return bool(re.search(r"^Y|\[(integrity|confidentiality)\]", said))
 
 
@@ -185,10 +185,10 @@ def _dangers(volume: Volume) -> Iterator[HostProblem]:
     if lost_file.is_lost(volume):
         cause = f"the file {volume.store} of the volume {volume.name} was deleted or moved, so a reboot ends this copy"
         yield HostProblem(Unmet.PATH_MISSING, cause, "Do not reboot. To save it", repair, volume.store)
-    elif not (record := records.file_of(volume.name)).exists():
+    elif not presence.exists(record := records.file_of(volume.name)):
         cause = f"the record {record} of the volume {volume.name} was deleted"
         yield HostProblem(Unmet.PATH_MISSING, cause, "To write it again before a reboot", repair, str(record))
-    if records.resource_file(volume).exists() and (cause := _fault_of_handlers(volume)):
+    if presence.exists(records.resource_file(volume)) and (cause := _fault_of_handlers(volume)):
         remedy = "writes would hang after a broken link. Correct it; DRBD needs no restart"
         yield HostProblem(Unmet.BAD_SETTING, cause, remedy, item=f"handlers-{volume.name}")
     shown = ""
@@ -223,7 +223,7 @@ def _is_own(resource: str) -> bool:
 
 
 def _folder(path: Path, own_device: str) -> Folder:
-    parent = next(filter(Path.is_dir, path.parents))
+    parent = next(filter(presence.is_dir, path.parents))
     found = Folder(disk=parent.stat().st_dev, free_bytes=shutil.disk_usage(parent).free)
     own = mounts.points(own_device) if own_device else []
     inside = [point for _, point in mounts.table() if Path(point).is_relative_to(path) and point not in own]
@@ -231,8 +231,8 @@ def _folder(path: Path, own_device: str) -> Folder:
         return replace(found, problem=f"{path} leads to {real}; expected that path")
     if inside:
         return replace(found, problem=f"{inside[0]} is a mount point; expected a folder within one file system")
-    if not path.is_dir():
-        return replace(found, problem=f"{path} is no folder" if path.exists() else "")
+    if not presence.is_dir(path):
+        return replace(found, problem=f"{path} is no folder" if presence.exists(path) else "")
     entries = size = 0
 
     def counted() -> Iterator[tuple[Path, os.stat_result]]:
@@ -251,7 +251,7 @@ def _folder(path: Path, own_device: str) -> Folder:
 
 def _drbd_settings() -> str:
     files = (records.DRBD.with_suffix(".conf"), *records.DRBD.glob("*"))
-    return re.sub("#.*", "", "\n".join(each.read_text(errors="replace") for each in files if each.is_file()))
+    return re.sub("#.*", "", "\n".join(each.read_text(errors="replace") for each in files if presence.is_file(each)))
 
 
 def _links() -> Iterator[Link]:

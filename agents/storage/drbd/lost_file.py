@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.host import StepError, run
 from agents.storage.drbd import disks, records
 from agents.storage.drbd.facts import MIB, Order, Room, Volume
@@ -42,7 +42,7 @@ def save(order: Order, tell: Tell) -> None:
         raise StepError(f"{loop} cannot be read while the volume {order.name} uses it: {error.strerror}") from None
     try:
         _copy(descriptor, unfinished, tell)
-        if store.exists():
+        if presence.exists(store):
             store.rename(f"{store}.{time.strftime('%Y%m%d.%H%M%S')}")
         unfinished.rename(store)
         durable.flush(store.parent)

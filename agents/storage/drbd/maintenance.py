@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.common.linux.drbd_events import Events
 from agents.runner.host import StepError, run
 from agents.storage.drbd import content, disks, file_system, lost_file, mounts, records
@@ -31,7 +32,7 @@ def measure(name: str) -> Gauge:
     found = replace(
         found,
         is_damaged=is_damaged,
-        has_failed_check=file_system.refusal_file(name).exists(),
+        has_failed_check=presence.exists(file_system.refusal_file(name)),
         has_lost_file=lost_file.is_lost(volume),
     )
     if str(root := content.root_of(name)) not in mounts.points(volume.device):
@@ -148,5 +149,5 @@ def _spare_bytes(volume: Volume) -> int:
         if volume.room == Room.LVM:
             return int(run("vgs", "--noheadings", "--units=b", "--nosuffix", "--options", "vg_free", volume.place))
         if volume.room == Room.FILE:
-            return shutil.disk_usage(records.HOME if records.HOME.exists() else records.HOME.parent).free
+            return shutil.disk_usage(records.HOME if presence.exists(records.HOME) else records.HOME.parent).free
     return 0

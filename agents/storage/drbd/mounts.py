@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.foreign_text import command_line
-from agents.common.linux import mount_table
+from agents.common.linux import mount_table, presence
 from agents.common.linux.mount_table import unescaped
 from agents.common.process import programs
 
@@ -41,7 +41,7 @@ def points(device: str, process: Path = _PROC / "self") -> list[str]:
 
 def is_held(device: str) -> bool:
     """Return whether the file system is alive, also after a lazy unmount or in another namespace."""
-    return Path("/sys/fs/ext4", Path(device).resolve().name).exists()
+    return presence.exists(Path("/sys/fs/ext4", Path(device).resolve().name))
 
 
 def release(device: str, log: Callable[[str], object]) -> None:

@@ -7,7 +7,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from agents.common.formats.step_values import known
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.host import StepError
 from agents.storage.drbd import facts
 from agents.storage.drbd.facts import Volume
@@ -47,7 +47,7 @@ def find(name: str) -> Record | None:
     if record := _read(file_of(name)):
         return record
     record = _read(_copy_of(name))
-    return record if record and resource_file(record.volume).exists() else None
+    return record if record and presence.exists(resource_file(record.volume)) else None
 
 
 def _read(file: Path) -> Record | None:

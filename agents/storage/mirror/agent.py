@@ -10,6 +10,7 @@ from typing import ClassVar, Final
 lazy import ipaddress
 
 from agents.common.formats.mirror_attributes import FOLLOWS_S, MAX_LAG_S, PORT
+from agents.common.linux import presence
 from agents.keeper.actions import Actions
 from agents.sdk import AgentFailure, Daemon, Misconfigured, State, parameter
 from agents.sdk.parameters import Seconds
@@ -88,7 +89,7 @@ class Folders(Actions):
         with suppress(FileNotFoundError):
             self.log(self.file("news").read_text(encoding="utf-8"), "WARNING")
             self.file("news").unlink()
-        if Daemon(self).path.exists():
+        if presence.exists(Daemon(self).path):
             return super().monitor()
         if self.ocf_action == "monitor":
             self._rest()

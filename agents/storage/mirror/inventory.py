@@ -14,6 +14,7 @@ from typing import Any, Final
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.step_program import serve
 from agents.common.foreign_text import escape_path, printable
+from agents.common.linux import presence
 from agents.storage.mirror import embedded_databases, mounts, tree
 from agents.storage.mirror.scope import Scope, is_within, parent_of
 from agents.storage.mirror.tree import Entry
@@ -148,7 +149,9 @@ def _of_places(scope: Scope) -> Iterator[HostProblem]:
         if (real := os.path.realpath(root)) != root:
             cause = f"{root} leads through a link, and links are never followed"
             # The application may have chosen the target.
-            is_roots = all(each.lstat().st_uid == 0 for each in (Path(root), *Path(root).parents) if each.is_symlink())
+            is_roots = all(
+                each.lstat().st_uid == 0 for each in (Path(root), *Path(root).parents) if presence.is_symlink(each)
+            )
             own = f"expected {real} or {parent_of(real)}"
             yield _not_copied(root, cause, own if is_roots else "put the folder back in place of that user's link")
     yield from (_not_copied(point, f"{point} is in /etc/fstab, but not mounted") for point in mounts.missing(scope))

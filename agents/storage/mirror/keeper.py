@@ -18,6 +18,7 @@ from agents.common.formats import mirror_attributes, monitor_result, replication
 from agents.common.formats.mirror_attributes import Condition, Loss, Overruled
 from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replication_record import TAKE_OVER, ReplicationRecord
+from agents.common.linux import presence
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import NotNow
 from agents.keeper.loop import BUSY_S, CALM_S, Loop, listen
@@ -71,7 +72,7 @@ class Keeper(Loop):
 
     @property
     def _promoted(self) -> bool:
-        return self._given.file("promoted").exists()
+        return presence.exists(self._given.file("promoted"))
 
     def round(self) -> None:
         self._try_round()
@@ -483,7 +484,7 @@ class Keeper(Loop):
     def _leave_news(self) -> None:
         """Leave a line that the next monitor writes to the events."""
         news, waiting = self._given.file("news"), self._copy.mass_deletions
-        if waiting and not news.exists():
+        if waiting and not presence.exists(news):
             with suppress(OSError):
                 self._given.file("draft").write_text(self._mass_deletion(waiting[0]), encoding="utf-8")
                 self._given.file("draft").rename(news)

@@ -32,6 +32,7 @@ from typing import Any, Final
 
 from lxml import etree
 
+from agents.common.linux import presence
 from agents.common.linux.durable import flush, write_in_place
 from crm.cib import xml
 from crm.cib.replication.lineage import Lineage
@@ -178,9 +179,9 @@ class CibStore:
         return Loaded(None, Lineage(), not existed and not reports, "", tuple(reports))
 
     def _read_current(self, path: Path, reports: list[ReportItem]) -> tuple[etree._Element, Signature] | None:
-        if not path.exists():
+        if not presence.exists(path):
             return None
-        if not _signature_path(path).exists():
+        if not presence.exists(_signature_path(path)):
             self._sign_import(path, reports)
         try:
             return _read(path)
@@ -240,12 +241,12 @@ class CibStore:
     def _put_aside_damaged(self, current: Path, reports: list[ReportItem]) -> bool:
         """Move the newest version to `damaged/` and report the damage. Return False if there is no such version."""
         signature = _signature_path(current)
-        if not current.exists() and not signature.exists():
+        if not presence.exists(current) and not presence.exists(signature):
             return False
-        if current.exists():
+        if presence.exists(current):
             why = "it is missing"
             try:
-                if signature.exists():
+                if presence.exists(signature):
                     _read(current)
                 else:
                     xml.parse(current.read_bytes(), source=str(current))
@@ -255,7 +256,7 @@ class CibStore:
             folder.mkdir(exist_ok=True, mode=0o700)
             target = _free_name(folder / f"cib-{self._serial}.xml")
             current.rename(target)
-            if signature.exists():
+            if presence.exists(signature):
                 signature.rename(_signature_path(target))
             _bound(folder, KEEP_DAMAGED)
             message = f"the newest CIB is damaged ({why}); it is kept as {target}"
@@ -323,7 +324,7 @@ class CibStore:
             return
         numbered = self.folder / f"cib-{serial}.xml"
         for source, target in ((current, numbered), (signature, _signature_path(numbered))):
-            if source.exists():
+            if presence.exists(source):
                 target.unlink(missing_ok=True)
                 os.link(source, target)
             yield f"{target.name} linked"
@@ -402,7 +403,7 @@ class CibStore:
     def kept_aside(self) -> list[tuple[Path, str]]:
         """Return the files of `keep_aside` with their reasons, oldest first, for the status."""
         folder = self.folder / "aside"
-        found = [path for path in folder.glob("*.xml*") if path.suffix != ".why"] if folder.is_dir() else []
+        found = [path for path in folder.glob("*.xml*") if path.suffix != ".why"] if presence.is_dir(folder) else []
         return [(path, _reason(path)) for path in sorted(found, key=_age)]
 
     def _numbered(self, suffix: str = "") -> list[tuple[int, Path]]:
@@ -447,7 +448,7 @@ def _new(path: Path) -> Path:
 
 def _free_name(path: Path) -> Path:
     candidate, number = path, 1
-    while candidate.exists():
+    while presence.exists(candidate):
         candidate = path.with_name(f"{path.stem}-{number}{path.suffix}")
         number += 1
     return candidate

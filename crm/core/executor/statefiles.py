@@ -18,6 +18,7 @@ import re
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.common.linux.syscalls import exchange
 
 _log = logging.getLogger(__name__)
@@ -67,7 +68,7 @@ class StateFiles:
         folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         identity = boot_identity() if boot is None else boot
         mark = folder / _BOOT
-        if not mark.exists() or mark.read_text() != identity:
+        if not presence.exists(mark) or mark.read_text() != identity:
             self.clear()
             mark.write_text(identity)
 

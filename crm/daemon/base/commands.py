@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.runner.paths import PACEMAKERS_COMMANDS
 from crm.api.client import COMMANDS_FOLDER
 
@@ -36,7 +37,7 @@ def provide(run_dir: Path, installed: Path | None = None) -> Path | None:
         folder.mkdir(parents=True, exist_ok=True)
         for name in (*COMMANDS, *RENAMED):
             link, program = folder / name, source / RENAMED.get(name, name)
-            if not (link.is_symlink() and link.readlink() == program):
+            if not (presence.is_symlink(link) and link.readlink() == program):
                 link.unlink(missing_ok=True)
                 link.symlink_to(program)
     except OSError as error:
@@ -51,9 +52,9 @@ def _installed() -> Path | None:
     This is the interpreter's own folder in a virtual environment, and otherwise its folder for scripts.
     """
     beside = Path(sys.executable).parent
-    if (beside / "crm_attribute").exists():
+    if presence.exists(beside / "crm_attribute"):
         return beside
     import sysconfig
 
     scripts = Path(sysconfig.get_path("scripts"))
-    return scripts if (scripts / "crm_attribute").exists() else None
+    return scripts if presence.exists(scripts / "crm_attribute") else None

@@ -14,6 +14,7 @@ from typing import Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from crm.core.controller import messages
 from crm.core.controller.core import Controller
 from crm.core.controller.effects import (
@@ -57,7 +58,7 @@ def controller_settings(
         table=saved.table.load(),
         places={what: bool(active) for what, active in saved.places.load().items()},
         off=saved.off.load(),
-        resumes=saved.attributes.path.exists(),
+        resumes=presence.exists(saved.attributes.path),
         deadtime_ms=settings.deadtime_ms,
         votes=dict(settings.votes),
         expected_votes=settings.expected_votes,

@@ -16,6 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.common.linux.durable import flush, make_folder, write_atomically
 from agents.common.secrecy import STASHED
 from agents.types import Operation
@@ -43,7 +44,11 @@ def revealed(operation: Operation, folder: Path | None = None, received: Path | 
     for name in hidden:
         try:
             file = file_of(operation.resource, name, folder)
-            if received is not None and not file.exists() and file_of(operation.resource, name, received).exists():
+            if (
+                received is not None
+                and not presence.exists(file)
+                and presence.exists(file_of(operation.resource, name, received))
+            ):
                 file = file_of(operation.resource, name, received)
             found[name] = read_value(file, name)
         except SecretError as error:
@@ -82,7 +87,7 @@ def write_value(file: Path, value: str | None) -> None:
             flush(file.parent)
         return
     make_folder(file.parent)
-    new_sum, old_sums = f"{sum_of(value)}\n".encode(), sign.read_bytes() if sign.exists() else b""
+    new_sum, old_sums = f"{sum_of(value)}\n".encode(), sign.read_bytes() if presence.exists(sign) else b""
     write_atomically(sign, new_sum + old_sums)
     write_atomically(file, f"{value}\n".encode())
     if old_sums:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.common.linux.durable import flush
 from crm.daemon.methods.base import ASK_AGAIN_S
 from crm.daemon.methods.change_lock import CURRENT, ChangeLock
@@ -167,7 +168,7 @@ def replace_file(source: Path) -> None:
     Do nothing if there is no prepared file, because an earlier attempt has replaced the old one.
     """
     fresh = next_file(source)
-    if not fresh.exists():
+    if not presence.exists(fresh):
         return
     try:
         fresh.replace(source)

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from crm.api.server import Call
 from crm.daemon.executor import secret_parameters
 from crm.daemon.executor.secret_parameters import SIGN, SecretError
@@ -102,6 +103,6 @@ def _all() -> list[dict[str, Any]]:
     found = []
     for sign in sorted(secret_parameters.FOLDER.glob(f"*/*{SIGN}")):
         file = sign.with_name(sign.name.removesuffix(SIGN))
-        if file.is_file() and not file.name.startswith("."):
+        if presence.is_file(file) and not file.name.startswith("."):
             found.append({"resource": file.parent.name, "name": file.name, "value": _read(file)[0]})
     return found

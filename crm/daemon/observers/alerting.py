@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from agents.common import secrecy
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.runner.environment import base_environment
 from agents.runner.paths import SHIPPED_ALERTS
 from agents.runner.process import Ended, run_process
@@ -197,7 +198,7 @@ def _missing(path: str, command: str) -> str:
 
 
 def _there(path: str) -> bool:
-    return Path(path).exists()
+    return presence.exists(Path(path))
 
 
 def _now_us() -> int:

@@ -17,6 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
+
 DEFAULT_USER: Final = "hacluster"
 LOG_FOLDER: Final = Path("/var/log/vigil")
 """Folder where the agent `file` writes by default."""
@@ -55,7 +57,7 @@ class AlertUser:
 
         An empty `file` means that the agent uses its default. Raise OSError if the daemon cannot create it.
         """
-        if self.name and (not file or LOG_FOLDER in Path(file).parents) and not LOG_FOLDER.exists():
+        if self.name and (not file or LOG_FOLDER in Path(file).parents) and not presence.exists(LOG_FOLDER):
             LOG_FOLDER.mkdir(mode=LOG_FOLDER_MODE, parents=True)
             os.chown(LOG_FOLDER, self.uid, self.gid)
         self._make_log_file(file)

@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
+from agents.common.linux import presence
 from crm.core.events.bounds import shortened
 from crm.core.events.select import Selection
 
@@ -124,7 +125,7 @@ class Files:
             self.path.unlink(missing_ok=True)
         for number in range(self._keep, 0, -1):
             younger = self._older(number - 1)
-            if younger.exists():
+            if presence.exists(younger):
                 younger.replace(self._older(number))
         self._size = -1
 

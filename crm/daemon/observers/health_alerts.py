@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.common.linux.durable import write_atomically
 from crm.cib import xml
 from crm.core.events import words
@@ -70,7 +71,7 @@ class HealthAlerts:
         self._incidents, self._gaps = Incidents(), Downtimes()
         self._narrator = IncidentReporter(self._incidents, self._gaps, node.settings.deadtime_ms)
         # A member that starts for the first time has had no accident either.
-        self._narrator.work.was_shut_down = not (node.settings.state_dir / AVAILABILITY).exists()
+        self._narrator.work.was_shut_down = not presence.exists(node.settings.state_dir / AVAILABILITY)
         self._tasks = Tasks(lambda error: _log.error("internal error in alerts: %r", error, exc_info=error))
         self._speaker: asyncio.Task[None] | None = None
         self._couriers: dict[str, asyncio.Task[None]] = {}

@@ -18,6 +18,7 @@ from typing import Any, Final
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.known_agents import volume_of
+from agents.common.linux import presence
 from agents.storage.drbd.facts import ARRIVALS
 from agents.storage.drbd.lineage import Fate, Side, judge
 from agents.types import AgentId, Operation
@@ -195,4 +196,4 @@ def _volume_of(operation: Operation) -> str:
 
 def _is_unjudged(volume: str) -> bool:
     """Return whether the last start has not been judged. The folder is in memory, so this does not wait."""
-    return ARRIVALS.joinpath(volume).exists()
+    return presence.exists(ARRIVALS.joinpath(volume))

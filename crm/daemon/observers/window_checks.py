@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.runner.environment import base_environment
 from agents.runner.process import run_process
 from crm.api.server import Call
@@ -157,7 +158,7 @@ class WindowChecks:
 def _crm() -> tuple[str, ...]:
     """Return the command `crm` of this installation, which starts quickly in the warm process."""
     installed = Path(sys.executable).with_name("crm")
-    return (str(installed),) if installed.exists() else (sys.executable, "-m", "crm.shell.main")
+    return (str(installed),) if presence.exists(installed) else (sys.executable, "-m", "crm.shell.main")
 
 
 def _concerns(window: Window, resource: str) -> bool:

@@ -25,6 +25,7 @@ from lxml import etree
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from agents.runner.core import Runner
 from crm.cib.inventory import Inventory
 from crm.core.controller.types import OperationReport
@@ -61,7 +62,7 @@ class Machine:
         self._run_dir = run_dir
         self._holder_file = run_dir / "executor" / "holder"
         """File next to the executor's files. It disappears with them when the machine is rebooted."""
-        self.holder = self._holder_file.read_text() if self._holder_file.exists() else ""
+        self.holder = self._holder_file.read_text() if presence.exists(self._holder_file) else ""
         """The member that had the connection last, or `NOBODY` if the connection was ended on purpose.
 
         Empty if no member has connected since the machine was booted.

@@ -16,6 +16,7 @@ from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.linux import presence
 from crm.admin.verbs import target as targets
 from crm.admin.verbs.overview.words import duration as crm_mon_duration
 from crm.admin.verbs.problems import VerbError, bad_request
@@ -209,7 +210,7 @@ def _record(target: Target, **part: str) -> tuple[list[Piece], set[str], int]:
 
 def of_files(paths: Sequence[str]) -> Known:
     """Return what copies of event logs, or of a node's folder with the record, know. Raise VerbError if unreadable."""
-    folders = [path for path in paths if Path(path).is_dir()]
+    folders = [path for path in paths if presence.is_dir(Path(path))]
     try:
         pieces = [piece for folder in folders for piece in _stored(Path(folder))]
         logs = [path for path in paths if path not in folders]

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import Cause
+from agents.common.linux import presence
 from crm import config as configuration
 from crm.config import Config
 from crm.health.self_check import file_rights
@@ -78,7 +79,7 @@ def _differs(used: object, present: object) -> bool:
 def _of_folders(config: Config) -> Iterator[str]:
     """Yield the folders in which the daemons could not write."""
     for folder in (config.state_dir, config.run_dir):
-        present = next((each for each in (folder, *folder.parents) if each.exists()), folder)
+        present = next((each for each in (folder, *folder.parents) if presence.exists(each)), folder)
         try:
             with tempfile.TemporaryFile(dir=present) as file:
                 file.write(bytes(LEAST_BYTES))
@@ -95,10 +96,10 @@ def _of_log(config: Config) -> Iterator[str]:
         return
     log = Path(config.paths.log_file)
     cannot = f"the log file {log} cannot be written"
-    if not log.parent.is_dir():
+    if not presence.is_dir(log.parent):
         if log.parent not in (config.state_dir, config.run_dir):  # vigild makes these two
             yield Cause(f"{cannot}: there is no folder {log.parent}", log)
-    elif log.is_dir() or not os.access(log if log.exists() else log.parent, os.W_OK):
+    elif presence.is_dir(log) or not os.access(log if presence.exists(log) else log.parent, os.W_OK):
         yield Cause(f"{cannot}: it is a folder, or read-only", log)
 
 
