@@ -20,4 +20,4 @@ The packages are layers. Each imports only those above it in this list, and `age
 Read `policy.schedule` first. docs/internals/architecture.md has the picture.
 """
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"

@@ -1,4 +1,4 @@
-# Builds the packages for a tag such as v0.6.0, and attaches them to its release with SHA256SUMS.
+# Builds the packages for a tag such as v0.7.0, and attaches them to its release with SHA256SUMS.
 name: release
 
 on:

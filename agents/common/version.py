@@ -6,4 +6,4 @@ returns the version of the new files instead of that of the running program.
 
 from typing import Final
 
-VERSION: Final = "0.6.0"
+VERSION: Final = "0.7.0"
