@@ -7,3 +7,8 @@ returns the version of the new files instead of that of the running program.
 from typing import Final
 
 VERSION: Final = "0.7.0"
+OLDEST: Final = "0.6.0"
+"""The oldest release that may run beside this one, as a node or as a keeper. Stored data of each release still open.
+
+`install/scripts/before-upgrade` repeats it, because a package runs that script before it has unpacked any file.
+"""

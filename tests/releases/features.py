@@ -2,7 +2,7 @@
 
     python tests/releases/features.py > tests/releases/features/VERSION.txt
 
-It asks the real agents. `first.txt` is of the first build, and `untold.txt` of the last one that tells no release.
+It asks the real agents.
 """
 
 import os

@@ -38,23 +38,22 @@ class VersionGate:
 
     @classmethod
     def of(cls, status: Mapping[str, Any]) -> VersionGate:
-        """Return the gate for an answer of `status`, also for that of an older daemon."""
-        told = status.get("releases", {status["node"]: releases.UNTOLD} if "node" in status else {})
+        """Return the gate for an answer of `status`."""
+        told = status.get("releases", {})
         return cls({**status.get("last_releases", {}), **told}, frozenset(told), status.get("older_keepers", {}))
 
     def lacks(self, feature: str, nodes: Iterable[str], keeper: str = "") -> Iterator[Lack]:
         """Yield the nodes that do not surely know a feature. `keeper`: the resource whose keepers need it."""
         since = releases.SINCE[feature]
-        needs = f"{feature} needs Vigil {since or '0.2.0'}"
+        needs = f"{feature} needs Vigil {since}"
         for node in nodes:
             release, kept = self.nodes.get(node), self.older_keepers.get(keeper, {}).get(node)
-            if release is None or (known := releases.knows(release, feature)) is None:
+            if release is None:
                 yield Lack(node, False, f"{needs}, and the version of {node} is not known")
-            elif not known:
-                its = release or "an earlier version"
-                has = f"has {its}" if node in self.present else f"had {its} when it last answered"
+            elif releases.is_older(release, since):
+                has = f"has {release}" if node in self.present else f"had {release} when it last answered"
                 yield Lack(node, True, f"{needs}, but {node} {has}. Upgrade {node} first: crm help guide/updates")
-            elif kept is not None and not releases.knows(kept, feature):
+            elif kept is not None and releases.is_older(kept, since):
                 yield Lack(node, True, f"{needs}, but the keeper of {keeper} on {node} has {kept}. Type there: {RENEW}")
 
 

@@ -26,8 +26,8 @@ FILE: Final = "releases.json"
 ANSWER_S: Final = 1.0
 PAUSE_S: Final = 0.5
 """Least time between two rounds of questions."""
-_RENEWS: Final = "0.4.0"
-"""The first release whose keepers tell their own, and that has the command to replace them."""
+_UNNAMED: Final = "0"
+"""Stands for the release of a program that tells none. It is older than each release, so it is reported."""
 
 
 class ReleasesHost(Protocol):
@@ -60,7 +60,7 @@ class MemberReleases:
         async def ask(member: int) -> None:
             with suppress(ApiError, TimeoutError):
                 async with asyncio.timeout(ANSWER_S):
-                    told[member] = (await node.peers.call(member, "describe", {})).get("release", releases.UNTOLD)
+                    told[member] = (await node.peers.call(member, "describe", {})).get("release", _UNNAMED)
                 if node.controller.view is view:  # Otherwise a later process may have answered.
                     self._answers[member] = facts[member].crm_id, told[member]
 
@@ -92,7 +92,7 @@ class MemberReleases:
         found: dict[str, dict[str, str]] = {}
         for member, release in sorted(self._told.items()):
             for resource, its in keepers(self._node.controller.attributes.unwritten(str(member))):
-                if releases.is_older(its, release) and not releases.is_older(release, _RENEWS):
+                if releases.is_older(its, release):
                     found.setdefault(resource, {})[self._node.name_of(member)] = its
         return found
 
@@ -115,5 +115,4 @@ def keepers(attributes: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
         resource = name.removesuffix("-report")
         with suppress(ValueError, KeyError, TypeError):  # Anybody can set an attribute.
             if resource != name and (report := json.loads(value or ""))["running"]:
-                # Earlier keepers tell no release. Those of 0.3.0 were the first to tell a ballot.
-                yield resource, str(report.get("release") or ("0.3.0" if "ballot" in report else "0.2.0"))
+                yield resource, str(report.get("release") or _UNNAMED)

@@ -60,8 +60,7 @@ class _Needs:
     def __init__(self, cib: _Element) -> None:
         self._cib = cib
         self._reader = Reader(cib)
-        gated = releases.SINCE.keys() - releases.HARMLESS
-        self.uses = dict.fromkeys(use for use in self._all() if use.feature in gated)
+        self.uses = dict.fromkeys(use for use in self._all() if use.feature in releases.SINCE)
         nodes = cib.iterfind("configuration/nodes/node")
         self.members = [node.get("uname", "") for node in nodes if node.get("type") not in ("remote", "ping")]
 

@@ -28,6 +28,22 @@ SET = f'{PLAIN} settings="work_mem=9MB"'
 MARIA = "primitive db ocf:vigil:MariaDB params certificate_names=n1=a"
 BAN = "location ban db -inf: n1"
 CHECK = next(each for each in problems.CHECKS if each.name == "versions")
+COPY = "crm database copy"
+
+
+@pytest.fixture(autouse=True)
+def made_up_rows(monkeypatch):
+    """Pretend that these features are new, so that the tests do not change with the real table."""
+    scoped = "ocf:vigil:Notify address=ADDRESS%INTERFACE"
+    rows = {
+        "0.6.1": ("ocf:vigil:PostgreSQL settings", "ocf:vigil:MariaDB", "ocf:vigil:IPaddr vmac", COPY),
+        "0.6.2": (
+            *("ocf:vigil:MariaDB certificate_names", "stonith:fence_vigil_libvirt", scoped),
+            *("property spare-check-action", "meta await-needs"),
+        ),
+    }
+    monkeypatch.setattr(releases, "SINCE", {each: release for release, added in rows.items() for each in added})
+    monkeypatch.setattr(releases, "NEW_VALUES", {"ocf:vigil:Notify address": ("%", scoped)})
 
 
 def cluster(n1=None, **more):
@@ -49,20 +65,19 @@ def judged(before, after, target):
 @pytest.mark.parametrize(
     ("release", "before", "after"),
     [
-        ("0.2.0", PLAIN, SET),
-        ("0.2.0", SET, SET.replace("9MB", "8MB")),
-        ("0.2.0", "", MARIA),
-        ("0.3.0", "", MARIA),
-        ("0.3.0", "", f"{MARIA}\nclone copies db meta promotable=true\nlocation l copies role=Promoted -inf: n1"),
-        ("0.3.0", "", f"{MARIA}\nlocation l db rule -inf: not_defined pingd"),
-        ("0.3.0", f"{MARIA}\n{BAN}", MARIA),
-        ("0.3.0", "", "rsc_template t ocf:vigil:MariaDB params certificate_names=n1=a\nprimitive db @t"),
-        ("0.3.0", "", "primitive f stonith:fence_vigil_libvirt params hosts=a"),
-        ("0.3.0", "", "primitive n ocf:vigil:Notify params address=fe80::1%eth0"),
-        ("0.2.0", "", "primitive ip ocf:vigil:IPaddr\ngroup g ip params vmac=1"),
-        ("0.2.0", "", "property spare-check-action=recover"),
-        ("", "", PLAIN),
-        ("0.3.0", PLAIN, f"{PLAIN} meta await-needs=true"),
+        ("0.6.0", PLAIN, SET),
+        ("0.6.0", SET, SET.replace("9MB", "8MB")),
+        ("0.6.0", "", MARIA),
+        ("0.6.1", "", MARIA),
+        ("0.6.1", "", f"{MARIA}\nclone copies db meta promotable=true\nlocation l copies role=Promoted -inf: n1"),
+        ("0.6.1", "", f"{MARIA}\nlocation l db rule -inf: not_defined pingd"),
+        ("0.6.1", f"{MARIA}\n{BAN}", MARIA),
+        ("0.6.1", "", "rsc_template t ocf:vigil:MariaDB params certificate_names=n1=a\nprimitive db @t"),
+        ("0.6.1", "", "primitive f stonith:fence_vigil_libvirt params hosts=a"),
+        ("0.6.1", "", "primitive n ocf:vigil:Notify params address=fe80::1%eth0"),
+        ("0.6.0", "", "primitive ip ocf:vigil:IPaddr\ngroup g ip params vmac=1"),
+        ("0.6.0", "", "property spare-check-action=recover"),
+        ("0.6.1", PLAIN, f"{PLAIN} meta await-needs=true"),
     ],
 )
 def test_what_a_node_does_not_know_is_one_mistake(release, before, after):
@@ -86,12 +101,11 @@ def test_what_a_node_does_not_know_is_one_mistake(release, before, after):
     ],
 )
 def test_an_edit_passes_if_it_asks_nothing_new_of_the_older_node(before, after):
-    assert not judged(before, after, cluster("0.2.0"))
+    assert not judged(before, after, cluster("0.6.0"))
 
 
 def test_an_unknown_release_is_a_warning():
     assert [each.kind for each in judged(PLAIN, SET, cluster())] == [Kind.DOUBT]
-    assert [each.kind for each in judged("", "primitive p ocf:vigil:Process", cluster(""))] == [Kind.DOUBT]
 
 
 def test_an_ordinary_edit_does_not_ask_the_cluster():
@@ -99,7 +113,7 @@ def test_an_ordinary_edit_does_not_ask_the_cluster():
 
 
 @pytest.mark.parametrize("line", ["configure verify", "configure verify --json", "verify"])
-@pytest.mark.parametrize(("release", "code"), [("0.2.0", 1), (VERSION, 0)])
+@pytest.mark.parametrize(("release", "code"), [("0.6.0", 1), (VERSION, 0)])
 def test_verify_names_what_a_returned_node_lacks(monkeypatch, capsys, line, release, code):
     def call(_, method, /, **params):
         return (cluster(release) if method == "status" else DocumentTarget(configured(SET))).call(method, **params)
@@ -107,30 +121,29 @@ def test_verify_names_what_a_returned_node_lacks(monkeypatch, capsys, line, rele
     monkeypatch.setattr(Client, "call", call)
     monkeypatch.setattr(problems, "CHECKS", [CHECK])
     assert main.start(["--run-dir", "/nonexistent", *line.split()]) == code
-    assert ("settings needs Vigil 0.3.0" in capsys.readouterr().out) is bool(code)
+    assert ("settings needs Vigil 0.6.1" in capsys.readouterr().out) is bool(code)
 
 
 def test_an_order_needs_a_node_and_a_keeper_that_know_it():
     with pytest.raises(VerbError, match="Upgrade n1"):
-        version_gate.require(cluster("0.2.0"), releases.COPY, "db", ["n1"])
-    upgraded = cluster(VERSION, older_keepers={"db": {"n1": "0.2.0", "n2": "0.3.0"}})
+        version_gate.require(cluster("0.6.0"), COPY, "db", ["n1"])
+    upgraded = cluster(VERSION, older_keepers={"db": {"n1": "0.6.0", "n2": "0.6.1"}})
     with pytest.raises(VerbError, match="renew-keepers"):
-        version_gate.require(upgraded, releases.COPY, "db", ["n1"])
-    version_gate.require(upgraded, releases.COPY, "db", ["n2"])
-    version_gate.require(upgraded, releases.COPY, "other", ["n1"])
+        version_gate.require(upgraded, COPY, "db", ["n1"])
+    version_gate.require(upgraded, COPY, "db", ["n2"])
+    version_gate.require(upgraded, COPY, "other", ["n1"])
 
 
 def test_each_running_keeper_has_a_release():
     attributes = {
         "new-report": facts.text_of(facts.Report(running=True)),
         "stopped-report": facts.text_of(facts.Report()),
-        "three-report": json.dumps({"running": True, "ballot": ""}),
-        "two-report": json.dumps({"running": True}),
+        "unnamed-report": json.dumps({"running": True}),
         "a-report": "weekly",
         "b-report": "[1]",
         "c-report": None,
     }
-    assert dict(member_releases.keepers(attributes)) == {"new": VERSION, "three": "0.3.0", "two": "0.2.0"}
+    assert dict(member_releases.keepers(attributes)) == {"new": VERSION, "unnamed": "0"}
 
 
 def controller_with(processes):
@@ -140,7 +153,7 @@ def controller_with(processes):
 
 
 def test_only_a_new_process_is_asked_for_its_release():
-    running, asked = {2: "0.4.0", 3: "0.4.0", 4: "0.4.0"}, []
+    running, asked = {2: "0.6.0", 3: "0.6.0", 4: "0.6.0"}, []
 
     async def describe(member, *_):
         asked.append(member)
@@ -152,9 +165,9 @@ def test_only_a_new_process_is_asked_for_its_release():
     known = member_releases.MemberReleases(node)
     node.controller = controller_with({1: "a", 2: "b", 3: "c", 4: "d"})
     asyncio.run(known.present())
-    running[3] = "0.5.0"
+    running[3] = "0.6.1"
     node.controller = controller_with({1: "a", 2: "b", 3: "upgraded"})
-    assert asyncio.run(known.present()) == {"n1": VERSION, "n2": "0.4.0", "n3": "0.5.0"}
+    assert asyncio.run(known.present()) == {"n1": VERSION, "n2": "0.6.0", "n3": "0.6.1"}
     assert asked == [2, 3, 4, 3]
 
 
@@ -164,7 +177,7 @@ def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, mo
             raise EOFError
 
     async def describe(*_):
-        return {"release": "0.3.0"}
+        return {"release": "0.6.1"}
 
     def known_with(*group):
         known = member_releases.MemberReleases(
@@ -181,10 +194,10 @@ def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, mo
         return known.last
 
     monkeypatch.setattr(member_releases, "PAUSE_S", 0)
-    assert known_with(1, 2) == known_with(2) == {"n1": "0.3.0", "n2": VERSION}
+    assert known_with(1, 2) == known_with(2) == {"n1": "0.6.1", "n2": VERSION}
 
 
 def test_an_older_keeper_has_one_finding():
-    about = {"releases": {"n1": VERSION}, "older_keepers": {"db": {"n1": "0.5.0"}}}
+    about = {"releases": {"n1": VERSION}, "older_keepers": {"db": {"n1": "0.6.0"}}}
     found = notices.read(state_in(xml.parse(b"<cib><configuration/><status/></cib>")), about, quorate=True, live=True)
     assert [(each.subject, each.item) for each in found if each.code == "older-keeper"] == [("n1", "db")]
