@@ -341,9 +341,12 @@ def _trust(parameters: Mapping[str, str]) -> ssl.SSLContext:
     """
     path = parameters.get("ca_file") or None
     try:
-        return ssl.create_default_context(cafile=path)
+        context = ssl.create_default_context(cafile=path)
     except OSError as error:
         raise Wrong(f"ca_file {path!r} cannot be used: {error.strerror or error}") from None
+    # Python alone demands extensions that `openssl req -x509` leaves out of an authority. curl and browsers do not.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 def _secret(parameters: Mapping[str, str], name: str) -> str:

@@ -312,6 +312,31 @@ def test_a_webhook_over_https_checks_the_certificate(certificate: tuple[Path, ss
     assert len(server.posts) == 1
 
 
+def test_a_webhook_trusts_an_authority_without_the_optional_extensions(tmp_path: Path) -> None:
+    """`openssl req -x509` and `openssl x509 -req` write no key usage, which Python demands by default."""
+    keys = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("authority", "server")}
+
+    def issue(name, extension):
+        subject, issuer = (x509.Name.from_rfc4514_string(f"CN={each}") for each in (name, "authority"))
+        now, day = datetime.now(UTC), timedelta(days=1)
+        builder = x509.CertificateBuilder(issuer, subject, keys[name].public_key(), len(name), now - day, now + day)
+        made = builder.add_extension(extension, critical=False).sign(keys["authority"], hashes.SHA256())
+        return made.public_bytes(serialization.Encoding.PEM)
+
+    (tmp_path / "ca.pem").write_bytes(issue("authority", x509.BasicConstraints(ca=True, path_length=None)))
+    form = (serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    own = issue("server", x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]))
+    (tmp_path / "server.pem").write_bytes(own + keys["server"].private_bytes(*form))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "server.pem")
+    server = Hook()
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    with serving(server) as port:
+        alert = {**NODE, "recipient": f"https://127.0.0.1:{port}/"}
+        ended = run("webhook", alert, ca_file=str(tmp_path / "ca.pem"), retries="0")
+    assert (ended.returncode, len(server.posts)) == (0, 1), ended.stderr
+
+
 def test_mail_that_the_server_refuses_for_one_recipient_is_a_failure_that_names_it() -> None:
     server = SmtpServer()
     with serving(server) as port:
