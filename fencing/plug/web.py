@@ -95,7 +95,7 @@ class Web:
             raise PlugError("there is no web server at this address") from None
 
     def _proof(self, challenge: str, address: str) -> str:
-        """Answer a challenge. Shelly's digest uses SHA-256 (RFC 7616), which urllib has only since Python 3.14."""
+        """Answer a challenge. Shelly's digest uses SHA-256 (RFC 7616)."""
         if not challenge.lower().startswith("digest"):
             return "Basic " + base64.b64encode(f"{self.user}:{self.password}".encode()).decode()
         given = {name: quoted or bare for name, quoted, bare in re.findall(r'(\w+)=(?:"([^"]*)"|([^,\s]*))', challenge)}

@@ -210,20 +210,8 @@ def _files_of(target: Target, node: str, report: _Report) -> None:
 
 
 def unpack(archive: tarfile.TarFile, folder: Path) -> None:
-    """Write the regular files of an archive below a folder. Raise TarError if a name leads out of it.
-
-    `TarFile.extractall(filter="data")` does the same, but Debian 12's Python 3.11.2 does not have it.
-    """
-    folder.mkdir(parents=True, exist_ok=True)
-    top = folder.resolve()
-    for member in archive:
-        place = (top / member.name).resolve()
-        if not place.is_relative_to(top):
-            raise tarfile.TarError(f"{member.name!r} leads out of the report")
-        content = archive.extractfile(member) if member.isreg() else None
-        if content is not None:
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_bytes(content.read())
+    """Write the regular files of an archive below a folder. Raise TarError if a name leads out of it."""
+    archive.extractall(folder, filter(tarfile.TarInfo.isreg, archive), filter="data")
 
 
 def _asked(target: Target, method: str, parameters: dict[str, Any]) -> str:

@@ -27,11 +27,20 @@ def test_regular_files_are_written_with_their_folders(tmp_path: Path) -> None:
     assert (tmp_path / "nodes/n2/logs/my.log").read_text() == "a line\n"
 
 
-@pytest.mark.parametrize("name", ["../n3/cib.xml", "/etc/vigil/keys", "logs/../../n3"])
+@pytest.mark.parametrize("name", ["../n3/cib.xml", "logs/../../n3"])
 def test_a_name_that_leads_out_of_the_folder_is_refused(tmp_path: Path, name: str) -> None:
-    with packed((name, tarfile.REGTYPE, b"x")) as archive, pytest.raises(tarfile.TarError, match="leads out"):
+    with (
+        packed((name, tarfile.REGTYPE, b"x")) as archive,
+        pytest.raises(tarfile.TarError, match="outside the destination"),
+    ):
         unpack(archive, tmp_path / "n2")
-    assert list(tmp_path.rglob("*")) == [tmp_path / "n2"]
+    assert list(tmp_path.rglob("*")) == []
+
+
+def test_an_absolute_name_stays_in_the_folder(tmp_path: Path) -> None:
+    with packed((f"{tmp_path}/keys", tarfile.REGTYPE, b"x")) as archive:
+        unpack(archive, tmp_path / "n2")
+    assert [path.name for path in tmp_path.iterdir()] == ["n2"]
 
 
 def test_links_and_devices_are_left_out(tmp_path: Path) -> None:
