@@ -8,7 +8,7 @@ import logging
 import sys
 from pathlib import Path
 
-from agents.common.process import logs, realtime
+from agents.common.process import imports, logs, realtime
 from agents.common.process.config_option import RESOLVED, config_option
 from agents.common.process.dataclass_cache import kept
 from messaging.errors import SetupError
@@ -39,6 +39,7 @@ def _run(config: MessagingConfig) -> int:
         with kept("messaging-corosync"):
             from messaging.corosync import daemon as on_corosync
 
+        imports.load_all()
         return asyncio.run(on_corosync.Daemon(config).run())
     # Before the rest is loaded: on a busy machine, a daemon that was killed must be back before its node counts as
     # dead.
@@ -47,6 +48,7 @@ def _run(config: MessagingConfig) -> int:
     with kept("messaging"):
         from messaging.daemon.main import Daemon
 
+    imports.load_all()
     return asyncio.run(Daemon(config).run())
 
 

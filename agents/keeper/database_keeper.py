@@ -19,6 +19,7 @@ from agents.keeper.cluster import Cluster, NotNow, Replaying, View
 from agents.keeper.comparison import Comparison, with_position
 from agents.keeper.facts import Copy, Report, Stage
 from agents.keeper.files import DECIDED, Notebook
+from agents.keeper.http_checks import HttpChecks
 from agents.keeper.loop import BUSY_S, CALM_S, Loop
 from agents.keeper.parameters import CommonParameters
 from agents.keeper.rest import Lookout, Rest
@@ -27,8 +28,6 @@ from agents.sdk import AgentFailure, Misconfigured, State
 
 if TYPE_CHECKING:
     from _typeshed import HasFileno
-
-    from agents.keeper.http_checks import HttpChecks
 
 SIGHT_S: Final = 2.0
 """Time between two reports for people, unless the copy is promoted."""
@@ -223,8 +222,6 @@ class DatabaseKeeper(Loop):
     def _open_checks(self) -> None:
         given = self._given
         if given.http_port and self._checks is None:
-            from agents.keeper.http_checks import HttpChecks  # It loads much, and most keepers do not need it.
-
             try:
                 self._checks = HttpChecks(given.http_address, given.http_port, given.server_timeout, self._clock)
             except OSError as error:

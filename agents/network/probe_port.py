@@ -22,6 +22,7 @@ from typing import Final
 from agents.common.code_root import CODE_ROOT
 from agents.common.linux import presence
 from agents.common.net.check_server import CheckServer, respond
+from agents.common.process import imports
 from agents.network.background import Background
 from agents.runner.systemd import parts
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
@@ -74,6 +75,7 @@ class ProbePort(Agent):
 
 def listen() -> None:
     """Run the background process."""
+    imports.load_all()
     agent = ProbePort()
     host = agent.address or ("::" if socket.has_dualstack_ipv6() else "0.0.0.0")
     response = partial(respond, answer=lambda _: HTTPStatus.OK, facts={"node": agent.node})

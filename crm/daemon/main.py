@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from lxml import etree
 
 from agents.common.linux.syscalls import release_free_memory
-from agents.common.process import cpu_weight
+from agents.common.process import cpu_weight, imports
 from agents.common.process.config_option import RESOLVED, config_option
 from agents.common.process.dataclass_cache import kept
 from crm.daemon.scheduler import worker
@@ -62,6 +62,7 @@ def main(argv: list[str] | None = None) -> int:
         from crm.daemon.observers.assembly import Observers
         from crm.daemon.scheduler.client import PolicyClient
 
+    imports.load_all()
     clock.ticks = shared_ticks()
 
     async def serve() -> int:

@@ -16,6 +16,7 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
+from agents.common.process import imports
 from agents.common.process.log_limit import limit_log
 from agents.common.process.output import accept_every_character
 from fencing.poison import pill, settings, times, watcher
@@ -139,6 +140,7 @@ def _refuse_to_overwrite(disks: Sequence[str], node: str) -> None:
 def _watch(disks: tuple[str, ...], known: dict[str, str], arguments: argparse.Namespace) -> int:
     logging.basicConfig(level=logging.INFO, format="%(message)s", stream=sys.stderr)
     limit_log()
+    imports.load_all()
     return watcher.run(
         watcher.Settings(
             node=arguments.name or settings.node_name(),

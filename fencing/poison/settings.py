@@ -12,6 +12,7 @@ import socket
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
+lazy import tomllib
 
 WATCHER: Final = "vigil-sbd.service"
 FILES: Final = ("/etc/default/sbd", "/etc/sysconfig/sbd")
@@ -34,8 +35,6 @@ def read(environment: Mapping[str, str] | None = None, files: tuple[str, ...] = 
 
 def node_name(path: str = CONFIGURATION) -> str:
     """Return this node's name in the cluster; the host's name when vigil.toml cannot be read."""
-    import tomllib  # fence actions do not need this import
-
     host = socket.gethostname()
     short = host.partition(".")[0]
     try:

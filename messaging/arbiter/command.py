@@ -20,6 +20,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from agents.common.linux import presence
+from agents.common.process import imports
 from agents.common.process.log_limit import limit_log
 from agents.common.process.output import accept_every_character
 from messaging.arbiter import certificates
@@ -120,6 +121,7 @@ def _run(folder: Path, arguments: argparse.Namespace) -> int:
         datefmt="%Y-%m-%dT%H:%M:%S",
     )
     limit_log()
+    imports.load_all()
     with _only_one(folder):
         return asyncio.run(Server(folder, arguments.listen, arguments.port).run())
 

@@ -16,20 +16,18 @@ import logging
 import struct
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from messaging.config import LinkConfig, LinkMode, MessagingConfig, Timers
 from messaging.effects import DatagramReceived, Event, Refused
 from messaging.errors import Malformed, SetupError
+from messaging.links.doctor import Doctor
 from messaging.links.monitor import LinkMonitor
 from messaging.links.mtu import MtuProbe
 from messaging.links.serial import ABSENT, HEARTBEAT, PIECE, SerialLink
 from messaging.links.tcp import Streams
 from messaging.links.udp import Address, Beside, UdpLink
 from messaging.wire.frame import LINK_AT, LOSS_SPAN, REFUSAL, FrameCodec, Packet, Rejection
-
-if TYPE_CHECKING:
-    from messaging.links.doctor import Doctor
 
 CHECK_US = 200_000
 RENEW_US = 1_000_000
@@ -242,8 +240,6 @@ class Network:
     @property
     def doctor(self) -> Doctor:
         if self._doctor is None:
-            from messaging.links.doctor import Doctor  # most nodes never need one
-
             self._doctor = Doctor(self._config, self.frames, self._incarnation, running=True)
             self._doctor.ask = self._ask_findings
             self._doctor.lines = self.streams.lines

@@ -40,7 +40,8 @@ def test_no_two_modules_import_each_other_in_a_circle():
 
 
 def test_a_large_package_has_subpackages():
-    sizes = Counter(path.parent for path in MODULES.values())
+    """A file that only gives a public module its path does not count."""
+    sizes = Counter(path.parent for path in MODULES.values() if not opening(path).startswith("The public path of"))
     assert {folder: size for folder, size in sizes.items() if size > MAX_MODULES} == {}
 
 

@@ -10,6 +10,7 @@ import functools
 import os
 import signal
 import sys
+lazy import ctypes
 lazy import struct
 
 TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
@@ -77,8 +78,6 @@ def release_free_memory() -> None:
 
 def by_library(function: str, *arguments: Any) -> int:
     """Call a function of the C library. Raise OSError with the kernel's reason if it fails."""
-    import ctypes  # This import takes longer than the rest of the module, so it happens only if it is needed.
-
     call = getattr(_library(), function, None)
     if call is None:
         raise OSError(errno.ENOSYS, f"the C library has no {function}")
@@ -91,6 +90,4 @@ def by_library(function: str, *arguments: Any) -> int:
 
 @functools.cache
 def _library() -> Any:
-    import ctypes
-
     return ctypes.CDLL(None, use_errno=True)

@@ -7,11 +7,11 @@ import os
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy import ssl
 lazy import struct
-
-if TYPE_CHECKING:
-    from http.client import HTTPResponse
+lazy from http import client
+lazy from http.client import HTTPResponse
 
 FAILURES: Final = (OSError, subprocess.TimeoutExpired)
 """What a question raises if the server does not work."""
@@ -27,9 +27,6 @@ def problem_of(failure: Exception, timeout_s: float) -> str:
 @contextmanager
 def page(server: tuple[str, int], host: str, path: str, timeout_s: float, *, tls: bool) -> Iterator[HTTPResponse]:
     """Request a page, and provide the answer. Raise OSError, also for an answer that is no HTTP."""
-    import ssl
-    from http import client
-
     connection: client.HTTPConnection
     try:
         if tls:

@@ -15,6 +15,7 @@ from agents.common.formats.replica_status import ReplicaStatus, checksum
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import MEANINGS, Condition, ReplicationRecord
 from agents.common.linux import presence
+from agents.common.process import imports
 from agents.databases.mariadb import binlog, disks, facts, required_settings, scheduled_events
 from agents.databases.mariadb.facts import Pulse
 from agents.databases.mariadb.instance import Instance
@@ -28,6 +29,7 @@ from agents.keeper import rules
 from agents.keeper.cluster import Cluster, NotNow, Outpaced, Replaying, View
 from agents.keeper.database_keeper import NOT_YET_WRITABLE, SIGHT_S, UNREADABLE, DatabaseKeeper
 from agents.keeper.election import Election
+from agents.keeper.http_checks import Snapshot
 from agents.keeper.loop import listen
 from agents.keeper.rules import NEVER, Knowledge, Mode
 from agents.sdk import AgentFailure, NotInstalled, State
@@ -234,8 +236,6 @@ class Keeper(DatabaseKeeper):
         """Tell the load balancers what this server is good for. Without arguments: for nothing."""
         if self._checks is None:
             return
-        from agents.keeper.http_checks import Snapshot
-
         instance, record = self._instance, known and known.record
         if not (record and instance.seen) or condition in UNREADABLE:
             self._checks.show(Snapshot())
@@ -366,6 +366,7 @@ def _pulse(view: View, node: str) -> Pulse:
 
 
 def main() -> None:
+    imports.load_all()
     given = Parameters()
     given.keep_values()
     server, requests = Server(given), listen(given)

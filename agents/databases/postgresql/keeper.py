@@ -20,6 +20,7 @@ from agents.common.formats.replica_status import ReplicaStatus
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import COPY_ANEW, MEANINGS, Condition, ReplicationRecord
 from agents.common.linux import presence
+from agents.common.process import imports
 from agents.databases.postgresql.config_sync import INSPECT_S, ConfigSync
 from agents.databases.postgresql.instance import Instance
 from agents.databases.postgresql.logical_slots import LogicalSlots
@@ -35,6 +36,7 @@ from agents.keeper.cluster import Cluster, NotNow, View
 from agents.keeper.database_keeper import BROKEN, NOT_YET_WRITABLE, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, DatabaseKeeper
 from agents.keeper.election import ANSWER_S, Election
 from agents.keeper.facts import Hold
+from agents.keeper.http_checks import Snapshot
 from agents.keeper.loop import listen
 from agents.keeper.rules import NEVER, Duty, Knowledge, Mode
 from agents.sdk import AgentFailure, NotInstalled, State
@@ -231,8 +233,6 @@ class Keeper(DatabaseKeeper):
         """Tell the load balancers what this server is good for. Without arguments: for nothing."""
         if self._checks is None:
             return
-        from agents.keeper.http_checks import Snapshot
-
         copy, writable = self._instance.copy, self._instance.is_writable
         if not (known and known.record and copy.position and self._server.connection) or condition in UNREADABLE:
             self._checks.show(Snapshot())
@@ -404,6 +404,7 @@ class Keeper(DatabaseKeeper):
 
 
 def main() -> None:
+    imports.load_all()
     given = Parameters()
     given.keep_values()
     server, requests = Server(given), listen(given)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from agents.common.code_root import CODE_ROOT
 from agents.common.linux import presence
+from agents.common.process import imports
 from agents.network.director import kernel
 from agents.network.director.balancer import DAMAGED, Balancer, Plan, differing
 from agents.network.director.checks import Check, Kind, dns_query, status_codes
@@ -330,6 +331,7 @@ def _entries(text: str) -> Iterator[list[str]]:
 
 def balance() -> int:
     """Run the balancer's process, which `start` creates with the agent's environment."""
+    imports.load_all()
     agent = Director()
     try:
         # With `auto`, a reload must keep the backend, even if ipvsadm was installed after the start.

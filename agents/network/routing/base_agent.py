@@ -10,16 +10,21 @@ from typing import Any, Final
 
 from agents.common.code_root import CODE_ROOT
 from agents.common.linux import presence
+from agents.common.process import imports
 from agents.sdk import Agent, AgentFailure, Daemon, State
 
 ROUND_S: Final = 1.0
 LOOK_S: Final = 0.1
 STALE_S: Final = 30
 """A process that has not written its state for so long hangs."""
-_PROGRAM: Final = "import sys; sys.path.insert(0, {0!r}); from {1} import {2}; {2}().keep()"
+_PROGRAM: Final = "import sys; sys.path.insert(0, {0!r}); from {1} import {2}; {2}().run_process()"
 
 
 class BaseAgent(Agent):
+    def run_process(self) -> None:
+        imports.load_all()
+        self.keep()
+
     def keep(self) -> None:
         """Do the work of the process. It has the environment of the start."""
         raise NotImplementedError

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.process import imports
 from agents.network.vrrp import settings
 from agents.network.vrrp.speaker import Plan, Speaker
 from agents.runner.paths import DEFAULT_RUN_DIR
@@ -89,4 +90,5 @@ class VRRP(Agent):
 
 def speak() -> None:
     """Run the speaker. It has the agent's environment, so the password is in no command line."""
+    imports.load_all()
     Speaker(VRRP().plan()).run()

@@ -22,6 +22,7 @@ from xml.etree import ElementTree
 from agents.common.ipc.client import Client
 from agents.common.ipc.errors import ApiError
 from agents.common.linux import durable, presence
+from agents.common.process import imports
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
@@ -151,6 +152,7 @@ class Listener:
 
 
 def main(project: str) -> None:
+    imports.load_all()
     settings, root = Settings.load(project), ""
     facts.RUN.mkdir(0o700, exist_ok=True)
     threading.Thread(target=_note_creations, args=(settings,), daemon=True).start()

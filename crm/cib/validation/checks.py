@@ -7,6 +7,7 @@ content, except for names that must be unique.
 import re
 from collections.abc import Callable
 from typing import Final, Protocol
+lazy import difflib
 
 from lxml import etree
 
@@ -150,8 +151,6 @@ FORMER: Final = {
 
 
 def _unknown_condition(word: str) -> str:
-    import difflib  # Only invalid input needs this import.
-
     close = difflib.get_close_matches(word, list(map(str, Unmet)), 1)
     advice = f"did you mean {close[0]}?" if close else "expected the name in the parentheses of a finding."
     return f"accepted-conditions: {word} is no condition, and has no effect; {advice} See also: crm cluster accept"
@@ -165,8 +164,6 @@ def _option(nvpair: etree._Element, name: str, table: dict[str, Option], finding
         return
     if option is None:
         names = [each for known_name, option in table.items() for each in (known_name, *option.aliases)]
-        import difflib  # Only invalid input needs this import.
-
         close = difflib.get_close_matches(name, names, 1)
         if close:
             findings.warning("unknown-option", nvpair, f"{name} is not known; did you mean {close[0]}?", "name")

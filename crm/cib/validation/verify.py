@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, cast
+lazy import difflib
 
 from lxml import etree
 
@@ -273,7 +274,5 @@ def _known(name: str, known: Iterable[str]) -> str:
 
 
 def _guess(text: str, choices: Iterable[str]) -> str:
-    import difflib  # Only invalid input needs this import.
-
     close = difflib.get_close_matches(text, list(choices), 1)
     return f" (did you mean {close[0]}?)" if close else ""

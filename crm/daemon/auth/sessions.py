@@ -13,12 +13,11 @@ This module has no I/O and no clock.
 import secrets
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from crm.daemon.auth.accounts import EXISTS
-
-if TYPE_CHECKING:
-    from messaging.wire.keyring import Key, Keyring
+from messaging.wire import keyring
+from messaging.wire.keyring import Key, Keyring
 
 LINK_S: Final = 300
 """Time to open a one-time link."""
@@ -115,6 +114,4 @@ def _sign(ring: Keyring, body: str) -> str:
 
 
 def _derived(key: Key) -> Key:
-    from messaging.wire import keyring  # It loads a library with 1.3 MiB, which the daemon needs only for logins.
-
     return keyring.Key(key.key_id, key.derive(_PURPOSE))

@@ -5,7 +5,7 @@ import contextlib
 import logging
 import time
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -22,9 +22,8 @@ from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.gateway import issue_certificate
 from crm.daemon.node.assembly import Node
 from messaging.errors import SetupError
-
-if TYPE_CHECKING:
-    from messaging.wire.keyring import Keyring
+from messaging.wire import keyring
+from messaging.wire.keyring import Keyring
 
 PEER_S: Final = 2.0
 """Time for another member to answer."""
@@ -262,8 +261,6 @@ class ConsoleMethods(NodeMethods):
 
     def _ring(self) -> Keyring:
         """Return the current keys, which can change while the daemon runs."""
-        from messaging.wire import keyring  # See `sessions`: only logins need it.
-
         try:
             return keyring.load(self.node.settings.key_file)
         except SetupError as error:

@@ -17,6 +17,7 @@ from agents.runner.environment import base_environment
 from agents.runner.paths import AgentPaths
 from agents.runner.systemd import journal
 from agents.runner.systemd.units import unit_name
+from agents.services.compose import logs
 from agents.services.compose.facts import find_project
 from crm.api.server import Call
 from crm.cib.settings import Reader
@@ -66,8 +67,6 @@ class MachineMethods(NodeMethods):
         if (lines := await journal.excerpt(order["units"], order["limit"], environment, ANSWER_S - 1)) is None:
             raise ApiError(errors.FAILED, "journalctl has failed, or gives no answer")
         for project in filter(None, map(find_project, order["units"])):
-            from agents.services.compose import logs  # Most daemons never need it.
-
             try:
                 reading = in_loose_thread(partial(logs.read, project, order["limit"]))
                 lines += await asyncio.wait_for(reading, LOGS_S)

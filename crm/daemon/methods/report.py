@@ -9,6 +9,7 @@ import asyncio
 import base64
 import re
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any, Final
 
@@ -58,8 +59,6 @@ class ReportMethods(NodeMethods):
     async def peer_files(self, params: dict[str, Any]) -> dict[str, Any]:
         """Pack the files of this node."""
         span = (str(params["since_ms"] / 1000), str(params["until_ms"] / 1000))
-        import tempfile  # The daemon needs it only here.
-
         try:
             # In a thread, because the reason for a report may be a disk that hangs.
             folder = await asyncio.to_thread(tempfile.TemporaryDirectory, prefix="vigil-report-")

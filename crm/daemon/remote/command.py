@@ -14,8 +14,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from agents.common.process import cpu_weight
+from agents.common.process import cpu_weight, imports, logs
 from agents.common.process.dataclass_cache import kept
+from crm.config import credentials
 lazy from crm.config.certificates import Credentials, Role
 
 CREDENTIALS: Final = Path("/etc/vigil/remote.pem")
@@ -31,9 +32,6 @@ def main(argv: Sequence[str] | None = None) -> int:
     arguments = _parser().parse_args(argv)
     if os.getpid() == 1 and (child := os.fork()):
         return _attend(child)
-    from agents.common.process import logs
-    from crm.config import credentials
-
     path = arguments.credentials
     try:
         own = credentials.load(path)
@@ -94,6 +92,7 @@ async def _serve(own: Credentials, arguments: argparse.Namespace) -> int:
     with kept("remote"):
         from crm.daemon.remote.server import RemoteServer
 
+    imports.load_all()
     station = RemoteServer(own, arguments.run_dir, arguments.ocf_root)
     asked = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):

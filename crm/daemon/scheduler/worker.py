@@ -17,15 +17,17 @@ import ctypes
 import gc
 import importlib
 import json
+import logging
 import os
 import signal
 import socket
 import struct
 import sys
+import traceback
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from agents.common.linux.syscalls import release_free_memory
-from agents.common.process import cpu_weight
+from agents.common.process import cpu_weight, imports
 from agents.common.process.dataclass_cache import kept
 from crm.cib.records.reprobes import MARKS
 from crm.daemon.base.xml_attribute import attribute
@@ -90,6 +92,7 @@ def run(channel: socket.socket) -> NoReturn:
             from crm.daemon.scheduler.incremental import IncrementalScheduler
 
             warm_up()
+            imports.load_all()
         documents, standing = Documents(), IncrementalScheduler()
         gc.collect()
         gc.freeze()  # The loaded modules stay, so no later collection needs to examine them.
@@ -124,6 +127,7 @@ def warm_up() -> None:
     """Import the engine and let it run once, so that the first real decision is as fast as the others."""
     empty = b"<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
     decide_once(empty, 1)
+    list_checks(empty, 1)
 
 
 def decide_once(document: bytes, epoch_s: int) -> tuple[int, bytes]:
@@ -185,8 +189,6 @@ def _decide_part(document: bytes, epoch_s: int, standing: IncrementalScheduler) 
             return None
         return with_series(with_double_runs(standing.graph(part), part), series_of(part, fences=False)).encode()
     except Exception:
-        import logging
-
         logging.getLogger(__name__).exception("the decision about a small change failed, so the whole CIB is scheduled")
         standing.forget()
         return None
@@ -238,8 +240,6 @@ def list_checks(question: bytes, epoch_s: int) -> tuple[int, bytes]:
 
 
 def _failed(error: Exception) -> tuple[int, bytes]:
-    import traceback
-
     where = traceback.extract_tb(error.__traceback__)
     place = f" ({where[-1].filename}:{where[-1].lineno})" if where else ""
     return FAILED, f"{type(error).__name__}: {error}{place}".encode()

@@ -11,6 +11,7 @@ import sys
 import time
 from contextlib import suppress
 
+from agents.common.process import imports
 from agents.services.units.writes.observer import Observer, Order, rest_s
 
 
@@ -43,6 +44,7 @@ def _serve(observer: Observer) -> None:
 
 
 def _main(ledger: str) -> None:
+    imports.load_all()
     try:
         observer = Observer(ledger)
     except OSError as error:
