@@ -69,6 +69,9 @@ def run(name: str) -> int:
 def main() -> NoReturn:
     """Run the command that `sys.argv[0]` names, and end the process with its exit code."""
     name = os.path.basename(sys.argv[0])  # noqa: PTH119 - pathlib costs 10 ms
+    if _is_status(name, sys.argv[1:]):
+        # The status has code for each kind of service and fault, and one cluster needs little of it.
+        sys.set_lazy_imports("all")
     try:
         if name in WITH_DATACLASSES:
             with kept(METHODS, add=True):
@@ -87,8 +90,11 @@ def suits(name: str, words: Sequence[str], *, terminal: bool) -> bool:
     if name == "crm_mon":
         return any(word == "--one-shot" or (word[:1] == "-" != word[1:2] and "1" in word) for word in words)
     if name in ("crm", "vigil"):
-        plain = words[:1] in (["status"], ["st"])
-        return plain or (not terminal and bool(words) and words[0] != "lab")
+        return _is_status(name, words) or (not terminal and bool(words) and words[0] != "lab")
     if name == "crm_shadow":  # it opens a shell
         return not terminal
     return name in COMMANDS
+
+
+def _is_status(name: str, words: Sequence[str]) -> bool:
+    return name in ("crm", "vigil") and words[:1] in (["status"], ["st"])
