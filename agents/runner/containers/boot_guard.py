@@ -40,10 +40,8 @@ def guard(unit: str, named: Sequence[Named], root: str) -> None:
     """Put the guard on the disk. `root`: Docker's folder; "" if Docker has not told it. Raise OSError."""
     root, file = root or _configured_root(), _file(unit)
     facts = json.dumps({"boot": BOOT_ID.read_text("ascii"), "root": root, "named": [asdict(each) for each in named]})
-    paths = {"root": root, "python": sys.executable, "code": str(CODE_ROOT)}
-    escaped = {name: path.replace("%", "%%") for name, path in paths.items()}
     (link := _link(file)).parent.mkdir(exist_ok=True)
-    durable.write(file, _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, **escaped))
+    durable.write(file, _format_unit(facts))
     with suppress(FileExistsError):
         link.symlink_to(file)
     durable.flush(link.parent)
@@ -53,16 +51,37 @@ def release(unit: str) -> None:
     _remove(_file(unit))
 
 
+def migrate() -> None:
+    """Let each guard on the disk run this installation. Raise OSError.
+
+    An upgrade can change the interpreter and the folder of the code, and 0.5.0 has written `agents.engines.boot`.
+    """
+    for file in UNITS.glob(_file("*").name):
+        # A guard may just have been released, and a file without facts is not ours.
+        with suppress(FileNotFoundError, ValueError):
+            durable.write(file, _format_unit(_read_facts(file)))
+
+
 def carry_out(name: str) -> None:
     """Do the work of the guard with this name, if it is from an earlier boot. Docker has not run since then."""
     if not presence.exists(file := UNITS / name):  # systemd remembers a removed unit until its next reload.
         return
-    facts = json.loads(file.read_text("utf-8").partition(_FACTS)[2].partition("\n")[0])
+    facts = json.loads(_read_facts(file))
     if facts["boot"] != BOOT_ID.read_text("ascii"):
         for folder in Path(facts["root"]).glob("containers/*"):
             with suppress(FileNotFoundError, ValueError):  # Docker cannot load a torn container either.
                 _disarm(folder, [Named(**each) for each in facts["named"]])
         _remove(file)
+
+
+def _format_unit(facts: str) -> str:
+    paths = {"root": json.loads(facts)["root"], "python": sys.executable, "code": str(CODE_ROOT)}
+    escaped = {name: path.replace("%", "%%") for name, path in paths.items()}
+    return _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, **escaped)
+
+
+def _read_facts(file: Path) -> str:
+    return file.read_text("utf-8").partition(_FACTS)[2].partition("\n")[0]
 
 
 def _disarm(folder: Path, named: Sequence[Named]) -> None:

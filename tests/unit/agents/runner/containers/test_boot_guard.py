@@ -53,3 +53,18 @@ def test_a_released_guard_does_nothing(disk):
     boot_guard.release("shop@a.service")
     boot_guard.BOOT_ID.write_text("second")
     assert not list(disk.rglob("vigil-*")) and not disarmed(disk)
+
+
+def test_a_guard_that_0_5_0_has_written_runs_this_installation_after_the_upgrade(disk):
+    file = boot_guard.UNITS / GUARD
+    present = file.read_text()
+    program = (
+        "import sys; sys.path.insert(0, sys.argv[1]); import agents.engines.boot as boot; boot.carry_out(sys.argv[2])"
+    )
+    start = f'ExecStart="/opt/old/bin/python3" -I -S -c "{program}" "/opt/old/lib/python3.11/site-packages" %n\n'
+    file.write_text(present.partition("ExecStart=")[0] + start)
+    (foreign := file.with_name("vigil-disarm-by-hand.service")).write_text("[Unit]\n")
+    boot_guard.BOOT_ID.write_text("second")
+    boot_guard.migrate()
+    assert (file.read_text(), foreign.read_text()) == (present, "[Unit]\n")
+    assert disarmed(disk) == {"web", "cache"}
