@@ -12,7 +12,6 @@ import os
 import sys
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from functools import partial
 
 from crm.simulator import mutants
 from crm.simulator.cluster import command
@@ -41,9 +40,6 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     )
     parser.add_argument("--seeds", type=seeds, default=range(1, 301), help="one seed or a range: 1-300")
     parser.add_argument("--mutant", help="break this safety rule on purpose")
-    parser.add_argument(
-        "--no-ticks", dest="ticks", action="store_false", help="each node has its own rhythm of heartbeats, as in 0.5.0"
-    )
     parser.add_argument("--trace", action="store_true", help="print what happens in each run")
     parser.add_argument("--minutes", type=float, help="go on with further seeds for this long")
     parser.add_argument("--jobs", type=int, default=1, help="processes; 0 for one a core")
@@ -91,8 +87,8 @@ class Totals:
         ]
 
 
-def replay(outcome: Outcome, mutant: str | None, ticks: bool = True) -> str:
-    chosen = (f" --mutant {mutant}" if mutant else "") + ("" if ticks else " --no-ticks")
+def replay(outcome: Outcome, mutant: str | None) -> str:
+    chosen = f" --mutant {mutant}" if mutant else ""
     return f"python -m crm.simulator --scope membership --seeds {outcome.seed}{chosen} --trace"
 
 
@@ -107,8 +103,9 @@ def main(arguments: Sequence[str]) -> int:
     if options.scope != "membership":
         return command.main(timely, options.mutant, options.trace, jobs, options.scope)
     totals = Totals()
-    one = partial(run_one, ticks=options.ticks)
-    outcomes = _here(timely, options) if jobs == 1 else in_processes(timely, one, options.mutant, options.trace, jobs)
+    outcomes = (
+        _here(timely, options) if jobs == 1 else in_processes(timely, run_one, options.mutant, options.trace, jobs)
+    )
     last_words: list[str] = []
     for outcome in outcomes:
         totals.add(outcome)
@@ -119,7 +116,7 @@ def main(arguments: Sequence[str]) -> int:
         elif outcome.failure:
             _say(
                 f"seed {outcome.seed} FAILED: {outcome.failure}",
-                f"  replay: {replay(outcome, options.mutant, options.ticks)}",
+                f"  replay: {replay(outcome, options.mutant)}",
             )
         if outcome.failure and options.mutant:
             break
@@ -132,7 +129,7 @@ def _here(chosen: Iterable[int], options: argparse.Namespace) -> Iterator[Outcom
         for seed in chosen:
             if options.trace or len(options.seeds) == 1:
                 _say(f"seed {seed}")
-            yield run(seed, options.trace, ticks=options.ticks)
+            yield run(seed, options.trace)
 
 
 def _say(*lines: str) -> None:

@@ -44,12 +44,11 @@ class Outcome:
     log: list[str] = field(default_factory=list)
 
 
-def run(seed: int, trace: bool = False, *, ticks: bool = True) -> Outcome:
+def run(seed: int, trace: bool = False) -> Outcome:
     """Run both phases of one seed. A Violation, or any error in the simulated code, becomes the outcome's failure."""
     rng = random.Random(seed)
     swarm = draw(rng)
     world = World(swarm, rng, trace)
-    world.has_ticks = ticks
     course = Course(world)
     outcome = Outcome(seed, swarm)
     collecting = gc.isenabled()

@@ -20,9 +20,9 @@ def collect_rarely() -> None:
     gc.set_threshold(GC_THRESHOLD, 20, 20)
 
 
-def run_one(seed: int, mutant: str | None, trace: bool, ticks: bool = True) -> Outcome:
+def run_one(seed: int, mutant: str | None, trace: bool) -> Outcome:
     with mutants.installed(mutant):
-        return run(seed, trace, ticks=ticks)
+        return run(seed, trace)
 
 
 def in_processes[Made](

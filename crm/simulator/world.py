@@ -74,8 +74,6 @@ class World:
 
     def __init__(self, swarm: Swarm, rng: random.Random, trace: bool = False) -> None:
         self.swarm = swarm
-        self.has_ticks = True
-        """Otherwise each node sends its heartbeats in a rhythm of its own, as 0.5.0 does."""
         self.rng = rng
         self.clock = Clock()
         self.machines = {n: self._machine(n) for n in range(1, swarm.size + 1)}
@@ -152,7 +150,7 @@ class World:
         machine.timer_due = machine.installed = machine.session = machine.refused = None
         machine.link_check_ms = 0
         ticks = Ticks(machine.disk.wall_ms() - local_time(self.clock.now, machine.offset_ms, machine.drift_ppm))
-        core = Node(self.swarm.config(node_id), machine.incarnation, store.durable, ticks if self.has_ticks else None)
+        core = Node(self.swarm.config(node_id), machine.incarnation, store.durable, ticks)
         if self.swarm.codec:
             self.network.wires[node_id] = frames(
                 self.swarm.config(node_id), machine.incarnation, self.key_stage[node_id]

@@ -23,10 +23,7 @@ GOODBYE_BEAT_MS = 20
 
 
 class OwnHeartbeats:
-    """This node's own heartbeats. `due_ms`: when to send the next one.
-
-    Without `ticks`, each heartbeat follows `keepalive` after the last one, as on a node of 0.5.0.
-    """
+    """This node's own heartbeats. `due_ms`: when to send the next one."""
 
     def __init__(
         self,
@@ -35,7 +32,7 @@ class OwnHeartbeats:
         detector: FailureDetector,
         ordering: Ordering,
         streams: PeerStreams,
-        ticks: Ticks | None,
+        ticks: Ticks,
     ) -> None:
         self.due_ms = 0
         self.last_ms = 0
@@ -61,7 +58,7 @@ class OwnHeartbeats:
 
     def tick_after(self, now_ms: int) -> int:
         """Return the time of the next regular heartbeat."""
-        return now_ms + self._keepalive_ms if self._ticks is None else self._ticks.after(now_ms, self._keepalive_ms)
+        return self._ticks.after(now_ms, self._keepalive_ms)
 
     def soon(self) -> None:
         """Send the next heartbeat at once, because it has news for the others."""

@@ -93,7 +93,7 @@ def _look_limit_ms(config: MessagingConfig) -> int:
 class Node:
     """The core of one node's messaging, without I/O. `handle` takes an event and returns the effects."""
 
-    def __init__(self, config: MessagingConfig, incarnation: int, durable: Durable, ticks: Ticks | None = None) -> None:
+    def __init__(self, config: MessagingConfig, incarnation: int, durable: Durable, ticks: Ticks) -> None:
         me = config.node(config.node_id)
         self.config = config
         self.me = Member(me.node_id, me.name, incarnation)

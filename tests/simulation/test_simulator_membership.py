@@ -8,6 +8,7 @@ import sys
 from dataclasses import replace
 
 import pytest
+from own_rhythms import run_in_own_rhythms
 
 from crm.simulator.__main__ import main, parse, seeds
 from crm.simulator.course import Course, run
@@ -69,7 +70,7 @@ def test_a_view_that_is_replaced_at_once_is_still_observed(monkeypatch: pytest.M
     the same event.
     """
     monkeypatch.setattr("crm.simulator.world.DARK_GLANCE_MS", GLANCE_MS)  # This rare course needs a slow probe.
-    outcome = run(5626086, trace=True, ticks=False)
+    outcome = run_in_own_rhythms(5626086, trace=True)
     assert not outcome.failure
     views = [line.split(maxsplit=2) for line in outcome.log if "   view " in line]
     pairs = itertools.pairwise(views)
@@ -82,7 +83,7 @@ def test_a_node_that_lost_its_disk_may_reuse_the_id_of_a_view_it_had_alone() -> 
     """Seed 5626197: when the checker forgets the first view with that id, it must keep the nodes that accepted the
     second one.
     """
-    outcome = run(5626197, trace=True, ticks=False)
+    outcome = run_in_own_rhythms(5626197, trace=True)
     assert not outcome.failure
     assert any("n2 has lost its disk" in line for line in outcome.log)
 
@@ -91,34 +92,34 @@ def test_a_starting_node_does_not_pull_a_member_from_its_promised_view() -> None
     """Seed 355107273: a node is killed and returns at once. It must not lead a second node into a view while the third
     has installed another view with that node.
     """
-    assert not run(355107273, ticks=False).failure
+    assert not run_in_own_rhythms(355107273).failure
 
 
 def test_the_other_half_wins_when_the_members_of_a_dead_master_have_noticed() -> None:
     """Seed 872462630: the master of the quorum disk dies. The other half must not have quorum before the master's half
     has lost it.
     """
-    assert not run(872462630, ticks=False).failure
+    assert not run_in_own_rhythms(872462630).failure
 
 
 def test_an_evicted_leader_releases_its_members_from_their_promise() -> None:
     """Seed 872462651: an evicted leader that forgets its members makes one of them wait 8 seconds for its view."""
-    assert not run(872462651, ticks=False).failure
+    assert not run_in_own_rhythms(872462651).failure
 
 
 @pytest.mark.parametrize("seed", [4838630, 4838641])
 def test_without_a_witness_the_arbiter_tells_whose_cable_is_cut(seed: int) -> None:
-    assert not run(seed, ticks=False).failure
+    assert not run_in_own_rhythms(seed).failure
 
 
 def test_the_report_of_a_death_may_be_lost_twice() -> None:
     """Seed 901845395: with a tenth of all heartbeats lost, two successive ones that report a death are lost."""
-    assert not run(901845395, ticks=False).failure
+    assert not run_in_own_rhythms(901845395).failure
 
 
 def test_a_ping_target_that_no_node_reached_does_not_stop_the_remaining_node() -> None:
     """Seed 1224200657: two nodes had lost the ping target together, then one of them left."""
-    assert not run(1224200657, ticks=False).failure
+    assert not run_in_own_rhythms(1224200657).failure
 
 
 def test_a_run_without_failure_ends_with_the_totals_and_zero(capsys: pytest.CaptureFixture[str]) -> None:
@@ -186,7 +187,7 @@ def test_the_simulator_ends_silently_when_its_output_is_closed() -> None:
     ],
 )
 def test_a_seed_that_found_a_fault_passes(seed: int) -> None:
-    assert not run(seed, ticks=False).failure
+    assert not run_in_own_rhythms(seed).failure
 
 
 def test_a_simulated_node_asks_its_witnesses_as_often_as_a_real_one() -> None:
@@ -194,8 +195,8 @@ def test_a_simulated_node_asks_its_witnesses_as_often_as_a_real_one() -> None:
 
 
 def test_a_leader_that_hears_late_of_a_one_way_cut_stays_a_member() -> None:
-    assert run(2701200106, ticks=False).failure == ""
+    assert run_in_own_rhythms(2701200106).failure == ""
 
 
 def test_the_last_node_goes_on_if_the_stream_of_the_fenced_one_broke_before_its_last_heartbeat() -> None:
-    assert run(2701200454, ticks=False).failure == ""
+    assert run_in_own_rhythms(2701200454).failure == ""

@@ -1,6 +1,7 @@
 """The mutation check: each safety rule, broken on purpose, is noticed by the checker that guards it."""
 
 import pytest
+from own_rhythms import run_in_own_rhythms
 
 from crm.simulator import mutants
 from crm.simulator.course import run
@@ -55,16 +56,17 @@ def test_every_mutant_has_a_seed_that_finds_it() -> None:
 @pytest.mark.parametrize("seed", sorted({seed for seed, _ in FOUND.values() if seed > 60}))
 def test_the_same_seeds_pass_without_the_mutants(seed: int) -> None:
     """test_simulator_membership.py already runs the seeds up to 60."""
-    assert not run(seed, ticks=False).failure
+    assert not run_in_own_rhythms(seed).failure
 
 
 @pytest.mark.parametrize("name", sorted(FOUND))
 def test_a_rule_broken_on_purpose_is_found_by_its_seed(name: str) -> None:
     seed, wanted = FOUND[name]
     with mutants.installed(name):
-        failure = run(seed, ticks=False).failure
-    again = f"where the core changed on purpose, find its new seed: python -m crm.simulator --no-ticks --mutant {name}"
-    assert wanted in failure, again
+        # The command below finds seeds for common ticks.
+        found = any(wanted in each(seed).failure for each in (run_in_own_rhythms, run))
+    again = f"where the core changed on purpose, find its new seed: python -m crm.simulator --mutant {name}"
+    assert found, again
 
 
 def test_a_mutant_leaves_nothing_behind() -> None:
