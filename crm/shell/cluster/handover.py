@@ -9,7 +9,7 @@ a secret. The joining machine only talks to the owner of that certificate. Both 
 secret, and the member only talks to a client that it has signed. So a listener in between learns nothing, and nobody
 can join without the token. The certificates' dates are ignored, because a new machine's clock may be wrong.
 
-Keys are on the curve P-256, which FIPS allows. Up to version 0.2 they were Ed25519, and either side may be that old.
+Keys are on the curve P-256, which FIPS allows.
 docs/internals/decisions/0009-joining-with-a-token.md has the reasons.
 """
 
@@ -30,12 +30,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
-
-from crm.config.certificates import BEGIN, Authority, Credentials, Role
+from crm.config.certificates import Authority, Credentials, Role
 from crm.config.ports import Port
 from crm.shell.cluster import firewall
 from crm.shell.session import ShellError
@@ -89,8 +84,6 @@ class Invitation:
         self._context.minimum_version = ssl.TLSVersion.TLSv1_3
         self._context.verify_mode = ssl.CERT_REQUIRED
         self._context.load_verify_locations(cadata=own.trusted.decode())
-        with contextlib.suppress(UnsupportedAlgorithm, ssl.SSLError):  # The system may forbid Ed25519.
-            self._context.load_verify_locations(cadata=_earlier_client(secret).trusted.decode())
         _load(self._context, own)
         try:
             family = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0][0]
@@ -185,27 +178,18 @@ def _receive(file: Any) -> dict[str, Any]:
 
 
 def _connect(token: Token) -> ssl.SSLSocket:
-    """Return a connection to the member that made the token. Its certificate tells which client it expects."""
-    stream, shown = _shake_hands(token, Authority(token.secret).issue("invited", Role.USER))
-    if isinstance(x509.load_der_x509_certificate(shown).public_key(), Ed25519PublicKey):
-        stream.close()
-        stream, _ = _shake_hands(token, _earlier_client(token.secret))
-    return stream
-
-
-def _shake_hands(token: Token, own: Credentials) -> tuple[ssl.SSLSocket, bytes]:
-    """Return a connection, and the member's certificate. Raise ShellError if that is not the one of the token."""
+    """Return a connection to the member that made the token. Raise ShellError if another machine answers."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # The fingerprint below is a stronger check.
-    _load(context, own)
+    _load(context, Authority(token.secret).issue("invited", Role.USER))
     with socket.create_connection((token.host, token.port), GREETING_LIMIT_S) as plain:
         try:
             stream = context.wrap_socket(plain)
         except ssl.SSLError as error:
             raise ShellError(
-                f"TLS with {token.host} has failed ({error.reason}). If either machine has a policy such as FIPS, "
-                "upgrade the member first, or copy its files for:  crm cluster join --config FILE --key FILE"
+                f"TLS with {token.host} has failed ({error.reason}). "
+                "You can copy the member's files instead, for:  crm cluster join --config FILE --key FILE"
             ) from None
     shown = stream.getpeercert(binary_form=True) or b""
     if not hmac.compare_digest(hashlib.sha256(shown).digest(), token.fingerprint):
@@ -213,18 +197,7 @@ def _shake_hands(token: Token, own: Credentials) -> tuple[ssl.SSLSocket, bytes]:
         raise ShellError(
             f"{token.host} port {token.port} is not the machine that made this token; nothing was taken from it"
         )
-    return stream, shown
-
-
-def _earlier_client(secret: bytes) -> Credentials:
-    """Return the client of the versions up to 0.2. Both sides get the same bytes, because Ed25519 is not random."""
-    key = Ed25519PrivateKey.from_private_bytes(hashlib.sha256(b"vigil: who joins\0" + secret).digest())
-    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "vigil invitation")])
-    builder = x509.CertificateBuilder(subject_name=name, issuer_name=name, public_key=key.public_key(), serial_number=1)
-    pem = serialization.Encoding.PEM
-    certificate = builder.not_valid_before(BEGIN).not_valid_after(END).sign(key, None).public_bytes(pem)
-    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    return Credentials(certificate, private, certificate)
+    return stream
 
 
 def _load(context: ssl.SSLContext, own: Credentials) -> None:

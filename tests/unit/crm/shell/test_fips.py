@@ -1,17 +1,14 @@
-"""Invitations and backups on systems that allow only the algorithms of FIPS, and with the last release."""
+"""Invitations and backups on systems that allow only the algorithms of FIPS."""
 
+import base64
 import hashlib
 import os
 import subprocess
 import sys
-import types
-from pathlib import Path
 
 import pytest
-import test_invitation
-from test_invitation import FILES, invited
 
-from crm.shell.cluster import backup_file, handover
+from crm.shell.cluster import backup_file
 from crm.shell.session import ShellError
 
 WITHOUT_ED25519 = """openssl_conf = all
@@ -34,16 +31,12 @@ print(invitation.token, flush=True)
 invitation.serve({"node": "beta"}, 120, print)
 """
 WORD = "correct horse"
-
-
-def released(name, monkeypatch):
-    """Return a module of crm.shell.cluster as the last release has it."""
-    words = ["git", "show", f"bf580aa2:crm/shell/cluster/{name}.py"]
-    shown = subprocess.run(words, cwd=Path(__file__).parent, capture_output=True, check=True)
-    module = types.ModuleType(f"released_{name}")
-    monkeypatch.setitem(sys.modules, module.__name__, module)
-    exec(shown.stdout, module.__dict__)
-    return module
+FILES = {"node": "beta"}
+STORED = base64.b64decode(
+    "VklHSUwgQkFDS1VQIDEK8FyR1ov5Jw1ZzESocRfthKsWdx25eM0p9m4PDypLvwj89Ntr1XT/Dlc+67IsDLs06db3JucNe3OzD6Xj"
+    "jOBG/tFyAUp+87FLMRIIVONh2sA="
+)
+"""A backup of `FILES` that version 0.2 has made."""
 
 
 @pytest.fixture
@@ -63,39 +56,15 @@ def test_a_machine_joins_if_the_policy_has_no_ed25519(strict):
         assert joined.stdout == "beta\n", joined.stderr
 
 
-@pytest.mark.needs("commit:bf580aa2")
-def test_a_machine_of_the_last_release_joins(monkeypatch):
-    earlier = released("handover", monkeypatch)
-    with invited() as (token, said), earlier.received(earlier.Token.parse(str(token))) as files:
-        assert files == FILES
-    assert said == ["joined"]
-
-
-@pytest.mark.needs("commit:bf580aa2")
-def test_a_member_of_the_last_release_invites_and_a_policy_that_forbids_it_is_named(monkeypatch, strict):
-    monkeypatch.setattr(test_invitation, "Invitation", released("handover", monkeypatch).Invitation)
-    with invited(limit_s=120) as (token, said):
-        refused = join(token, strict)
-        with handover.received(token) as files:
-            assert files == FILES
-    assert said[-1] == "joined"
-    assert "upgrade the member first" in refused.stderr
-
-
-@pytest.mark.needs("commit:bf580aa2")
 def test_backups_open_with_and_without_scrypt(monkeypatch):
     def unsupported(*_, **__):
         raise ValueError("[digital envelope routines] unsupported")
 
-    earlier = released("backup_file", monkeypatch)
-    old = earlier.pack(FILES, WORD)
-    assert earlier.unpack(backup_file.pack(FILES, WORD), WORD) == FILES
+    assert backup_file.unpack(STORED, WORD) == FILES
     with monkeypatch.context() as fips:
         fips.setattr(hashlib, "scrypt", unsupported)
         new = backup_file.pack(FILES, WORD)
-        assert backup_file.unpack(old, WORD) == backup_file.unpack(new, WORD) == FILES
+        assert backup_file.unpack(STORED, WORD) == backup_file.unpack(new, WORD) == FILES
     assert new.startswith(backup_file.FIPS_MAGIC) and backup_file.unpack(new, WORD) == FILES
     with pytest.raises(ShellError, match="password is another one"):
         backup_file.unpack(new, "another horse")
-    with pytest.raises(ShellError, match="newer version"):
-        earlier.unpack(new, WORD)
