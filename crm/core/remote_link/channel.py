@@ -5,9 +5,7 @@ Theory of operation. The remote machine listens, and members connect. Certificat
 name, and the machine checks that its client is a member. JSON objects then travel complete and in order, in the frames
 of the local API (`agents.common.ipc.wire`). A `Stream` is either end.
 
-Both ends first send `GREETING` in clear text. Versions before 0.2 use gRPC instead (`older_versions`), which needs
-three to four times as much CPU time on an idle connection. A member that gets no greeting connects by gRPC. A remote
-machine starts a gRPC server for the first client that begins with TLS, and passes such clients on to it.
+Both ends first send `GREETING` in clear text. They close a connection that begins with anything else.
 
 Limits apply to everything that a client can make a remote machine keep: connections, streams, the time for a handshake,
 the size of an object, and unsent objects.
@@ -22,7 +20,7 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
 
 from agents.common.ipc import wire
 from agents.common.linux.syscalls import memory_file
@@ -32,16 +30,11 @@ from crm.core.remote_link.addresses import Place
 from crm.core.remote_link.frames import PING_S, Frame, NotServing, TooLarge, Unreachable
 from crm.core.remote_link.limits import HANDSHAKE_S, MAX_CONNECTIONS, MAX_OBJECT_BYTES, MAX_STREAMS
 
-if TYPE_CHECKING:
-    from crm.core.remote_link import older_versions
-
 PORT: Final = 3121
 """Pacemaker's port for remote nodes."""
 MAX_PORT: Final = 65_535
 GREETING: Final = b"VIGIL-REMOTE 1\n"
-"""First bytes of both ends. A TLS handshake never begins with them."""
-TLS: Final = b"\x16"
-"""First byte of a TLS handshake (RFC 8446, 5.1)."""
+"""First bytes of both ends."""
 WELCOME: Final = "welcome"
 """First object of the machine. It shows that the machine accepts the member's certificate."""
 MAX_UNREAD: Final = 1000
@@ -195,10 +188,7 @@ class _Greeter(asyncio.Protocol):
 
 
 async def connect(address: str, port: int, name: str, own: Credentials, limit_s: float) -> Stream:
-    """Connect to the remote machine `name`. Raise Unreachable if no address answers within `limit_s`.
-
-    The stream of an earlier version has the same methods.
-    """
+    """Connect to the remote machine `name`. Raise Unreachable if no address answers within `limit_s`."""
     until_s = asyncio.get_running_loop().time() + limit_s
     where = f"{address} port {port}"
     if not 0 < port <= MAX_PORT:
@@ -221,8 +211,9 @@ async def _reach(place: Place, where: str, name: str, own: Credentials, until_s:
     try:
         async with asyncio.timeout(HANDSHAKE_S):
             transport.write(GREETING)
-            if await greeter.heard == GREETING:
-                return await _join(transport, name, _context(own, ssl.PROTOCOL_TLS_CLIENT))
+            if await greeter.heard != GREETING:
+                raise ConnectionResetError
+            return await _join(transport, name, _context(own, ssl.PROTOCOL_TLS_CLIENT))
     except TimeoutError:
         transport.abort()
         raise NotServing(f"vigil-remote on {where} does not answer") from None
@@ -232,9 +223,6 @@ async def _reach(place: Place, where: str, name: str, own: Credentials, until_s:
     except BaseException:
         transport.abort()
         raise
-    transport.abort()
-    stream: Stream = await (await _grpc()).connect(place.host, place.place[1], name, own)
-    return stream
 
 
 async def _join(transport: asyncio.Transport, name: str, context: ssl.SSLContext) -> Stream:
@@ -287,8 +275,6 @@ class Listener:
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
         self._streams = 0
-        self._earlier: older_versions.Listener | None = None
-        self._one_at_a_time = asyncio.Lock()
 
     async def start(self, address: str, port: int) -> int:
         """Listen on a port and return it; 0 chooses a free one. Raise OSError if it cannot be used."""
@@ -306,8 +292,6 @@ class Listener:
         for task in self._connections:
             task.cancel()
         await asyncio.gather(*self._connections, return_exceptions=True)
-        if self._earlier is not None:
-            await self._earlier.stop()
 
     def _admit(self, transport: asyncio.Transport, greeter: _Greeter) -> None:
         if len(self._connections) >= MAX_CONNECTIONS:
@@ -321,10 +305,7 @@ class Listener:
         """Handle one connection, from beginning to end."""
         try:
             async with asyncio.timeout(HANDSHAKE_S):
-                first = await greeter.heard
-                member = await self._secured(transport) if first == GREETING else None
-            if first.startswith(TLS):
-                await self._pass_on(transport, first)
+                member = await self._secured(transport) if await greeter.heard == GREETING else None
         except (TimeoutError, OSError) as error:
             _log.debug("a connection has ended before it was one of a member: %r", error)
         else:
@@ -357,24 +338,6 @@ class Listener:
             self._streams -= 1
             await stream.close()
 
-    async def _pass_on(self, transport: asyncio.Transport, first: bytes) -> None:
-        """Connect a client of an earlier version with the gRPC server, which does the TLS handshake."""
-        async with self._one_at_a_time:
-            if self._earlier is None:
-                listener = (await _grpc()).Listener(self._own, self._serve)
-                await listener.start()
-                self._earlier = listener
-        loop = asyncio.get_running_loop()
-        inside, other = await loop.create_unix_connection(lambda: _Relay(transport), self._earlier.path)
-        inside.write(first)
-        relay = _Relay(inside)
-        transport.set_protocol(relay)
-        transport.resume_reading()
-        try:
-            await asyncio.wait((relay.closed, other.closed), return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            inside.close()
-
 
 class _Visitor(_Greeter):
     """Reads the first bytes of a client. It reads no more until somebody else takes the connection over."""
@@ -393,38 +356,6 @@ class _Visitor(_Greeter):
         super().data_received(data)
         if self.heard.done() and self._transport is not None:
             self._transport.pause_reading()
-
-
-class _Relay(asyncio.Protocol):
-    """Passes on what comes from one end of a relayed connection to the other end."""
-
-    def __init__(self, other: asyncio.Transport) -> None:
-        self._other = other
-        self.closed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-
-    def data_received(self, data: bytes) -> None:
-        self._other.write(data)
-
-    def pause_writing(self) -> None:
-        self._other.pause_reading()
-
-    def resume_writing(self) -> None:
-        self._other.resume_reading()
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        if not self.closed.done():
-            self.closed.set_result(None)
-
-
-async def _grpc() -> Any:
-    """Return the module for earlier versions. Loading gRPC takes long, so it happens in a thread and only if needed."""
-
-    def load() -> Any:
-        from crm.core.remote_link import older_versions
-
-        return older_versions
-
-    return await asyncio.to_thread(load)
 
 
 def _bound(address: str, port: int) -> socket.socket:

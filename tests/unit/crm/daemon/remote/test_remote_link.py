@@ -1,4 +1,4 @@
-"""Connections between members and remote machines, also if one end has a version before 0.2."""
+"""Connections between members and remote machines."""
 
 import asyncio
 import contextlib
@@ -15,7 +15,7 @@ import pytest
 
 from agents.common.ipc import wire
 from crm.config.certificates import Authorities, Credentials, Identity, Role
-from crm.core.remote_link import channel, older_versions
+from crm.core.remote_link import channel
 from crm.core.remote_link.frames import PING_S, NotServing, TooLarge
 from crm.daemon.base.host import DaemonHost
 from messaging.wire import keyring
@@ -41,32 +41,6 @@ async def machine(serve: channel.Serve = echo, address: str = HERE) -> AsyncIter
         yield port
     finally:
         await listener.stop()
-
-
-@contextlib.asynccontextmanager
-async def earlier_machine() -> AsyncIterator[int]:
-    """Run a machine that serves gRPC on its port, as versions before 0.2 do."""
-    listener = older_versions.Listener(MACHINE, echo)  # type: ignore[arg-type]
-    await listener.start()
-
-    async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        inside_reader, inside = await asyncio.open_unix_connection(listener.path)
-        ways = [asyncio.create_task(_pass(reader, inside)), asyncio.create_task(_pass(inside_reader, writer))]
-        await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
-        writer.close()
-        inside.close()
-
-    server = await asyncio.start_server(relay, HERE, 0)
-    try:
-        yield server.sockets[0].getsockname()[1]
-    finally:
-        server.close()
-        await listener.stop()
-
-
-async def _pass(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    while data := await reader.read(65536):
-        writer.write(data)
 
 
 @pytest.fixture
@@ -102,25 +76,6 @@ def test_a_member_and_a_machine_exchange_objects() -> None:
     async def story() -> None:
         async with machine() as port:
             await talks(await channel.connect(HERE, port, "r1", MEMBER, 10))
-
-    run(story)
-
-
-def test_a_member_of_an_earlier_version_reaches_the_machine() -> None:
-    async def story() -> None:
-        async with machine() as port:
-            await talks(await older_versions.connect(HERE, port, "r1", MEMBER))
-            await talks(await channel.connect(HERE, port, "r1", MEMBER, 10))
-
-    run(story)
-
-
-def test_a_member_reaches_a_machine_of_an_earlier_version_and_only_the_right_one() -> None:
-    async def story() -> None:
-        async with earlier_machine() as port:
-            await talks(await channel.connect(HERE, port, "r1", MEMBER, 10))
-            with pytest.raises(NotServing, match="is not r2 of this cluster"):
-                await channel.connect(HERE, port, "r2", MEMBER, 10)
 
     run(story)
 
@@ -339,11 +294,7 @@ def test_a_machine_listens_on_a_link_local_address() -> None:
     assert done.returncode == 0, done.stderr
 
 
-def test_only_tls_clients_start_grpc(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise a single HTTP request would make the machine keep gRPC loaded until it restarts."""
-    started: list[bool] = []
-    monkeypatch.setattr(older_versions, "Listener", lambda *_: started.append(True))
-
+def test_a_client_without_the_greeting_is_cut_off() -> None:
     async def story() -> None:
         async with machine() as port:
             reader, writer = await asyncio.open_connection(HERE, port)
@@ -353,7 +304,19 @@ def test_only_tls_clients_start_grpc(monkeypatch: pytest.MonkeyPatch) -> None:
             writer.close()
 
     run(story)
-    assert not started
+
+
+def test_a_server_without_the_greeting_is_no_remote_machine() -> None:
+    def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(b"HTTP/1.0 400 Bad Request\r\n\r\n")
+        writer.close()
+
+    async def story() -> None:
+        async with await asyncio.start_server(answer, HERE, 0) as server:
+            with pytest.raises(NotServing, match="is not r1 of this cluster"):
+                await channel.connect(HERE, server.sockets[0].getsockname()[1], "r1", MEMBER, 10)
+
+    run(story)
 
 
 NESTED: Final = b"[" * 100_000
