@@ -9,7 +9,7 @@ answer that counts, or until the device's parameters change. So it outlasts the 
 nothing.
 
 All members keep the same reports, and all follow the same schedule. Each waits a little longer than the one before it,
-and each question restarts the wait of all. So one member asks. If the first has an earlier version, the next steps in.
+and each question restarts the wait of all. So one member asks. If the first does not, the next steps in.
 """
 
 import hashlib

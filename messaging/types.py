@@ -55,8 +55,6 @@ NO_VIEW = ViewId(0, 0)
 class Shortfall(IntEnum):
     """What a view lacks for quorum, as far as the remedy depends on it. Members send the numbers in six bits."""
 
-    UNTOLD = 0
-    """A member or daemon before 0.4.0 tells only the sentence."""
     OTHER = 1
     """The view lacks nothing, or none of the following."""
     UNSEEN_NODES = 2
@@ -86,7 +84,7 @@ class View:
     """True if this node's disk lacks the number of the view. After a restart, the node may join a lower one."""
     dead: frozenset[int] = frozenset()
     """The absent nodes that this node has found silent for deadtime since its previous view."""
-    shortfall: Shortfall = Shortfall.UNTOLD
+    shortfall: Shortfall = Shortfall.OTHER
 
     def summary(self) -> dict[str, object]:
         """Return the view as JSON, for `query("status")`."""

@@ -3,13 +3,9 @@
     with Client() as client:
         text = client.call("cib.query", scope="resources")["xml"]
 
-`agents.common.ipc.client` has the connection. This module adds what needs the CIB: `CIB_user` for a daemon of an
-older version.
+`agents.common.ipc.client` has the connection. This module is its public name.
 """
 
-lazy from typing import Any
-
-from agents.common.ipc import client
 from agents.common.ipc.client import (
     COMMANDS_FOLDER,
     DEFAULT_RUN_DIR,
@@ -17,6 +13,7 @@ from agents.common.ipc.client import (
     ENV_REASON,
     ENV_USER,
     MAX_REASON,
+    Client,
     acting_user,
     socket_path,
 )
@@ -34,17 +31,3 @@ __all__ = [
     "ENV_USER",
     "MAX_REASON",
 ]
-
-
-class Client(client.Client):
-    """A connection, opened when it is first needed. A `timeout_s` of None means no limit."""
-
-    def _second_try(self, error: ApiError, user: str, method: str, params: dict[str, Any]) -> dict[str, Any]:
-        """Return the parameters for a second try if the daemon does not know `as_user`. Raise any other error."""
-        if not user or not any(
-            item.code == "unknown-parameter" and item.element == client.AS_USER for item in error.items
-        ):
-            raise error
-        from crm.api import older_daemon  # It loads lxml, and is needed only during an upgrade.
-
-        return older_daemon.parameters(self._ask, user, method, params)

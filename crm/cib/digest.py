@@ -27,6 +27,7 @@ _ENTITIES: Final = str.maketrans({"<": "&lt;", ">": "&gt;", "&": "&amp;", '"': "
 _SPELLING: Final = _ENTITIES | {code: f"&#x{code:02X};" for code in _CONTROLS}
 """The policy engine of every release expects this spelling, so an older DC accepts the histories of newer members."""
 _OF_OLDER_EXECUTORS: Final = _ENTITIES | {code: f"&#x{code:X};" for code in _CONTROLS}
+"""Stored histories of earlier releases have this spelling."""
 _OF_PACEMAKER_2: Final = (
     _ENTITIES
     | {code: f"\\{code:03o}" for code in _CONTROLS}

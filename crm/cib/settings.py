@@ -132,8 +132,8 @@ class Reader:
     def agreed(cls, document: _Element, now: int | None = None) -> Reader:
         """Return a reader without a clock, which gives the same answers on every member.
 
-        A rule about the time holds if the DC has recorded so. A DC of an older version records nothing. Then such a
-        rule is evaluated at `now`, or does not hold without one.
+        A rule about the time holds if the DC has recorded so. If there is no record, such a rule
+        is evaluated at `now`, or does not hold without one.
         """
         reader = cls(document, now)
         reader._agreed = True

@@ -26,7 +26,7 @@ class Cluster:
     `certificate`: a file from `crm cluster certificate USER`. The default is the file that `crm --host` uses.
     `timeout_s` limits each call, except `fence`, `wait` and the `watch` methods.
     `careful`: refuse each change that would cost quorum, data or a service, and raise ApiError (unsafe). Its items say
-    what the change would cost. Tickets are always changed. Nodes of version 0.1.0 ignore this.
+    what the change would cost. Tickets are always changed.
 
     Methods that change something return warnings, for example that a change may be lost because there is no quorum.
     Every method raises ApiError with a `code` from agents.common.ipc.errors, such as `unavailable` if the node is lost.

@@ -116,7 +116,7 @@ class Lifeline:
     """Ends a call without a time limit when its node no longer answers. Use it as a context around the call.
 
     A machine that has lost its power sends nothing, not even the end of the connection. So this class asks the node for
-    a sign of life while the call lasts. The question is a call of its own, since gateways of earlier versions treat
+    a sign of life while the call lasts. The question is a call of its own, since a gRPC server may treat
     frequent pings of HTTP/2 as an attack.
     """
 

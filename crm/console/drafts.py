@@ -25,7 +25,6 @@ from crm.admin.editing.edited_text import EditConflictError
 from crm.admin.editing.grammar import statements
 from crm.admin.editing.rollback import rolled_back
 from crm.admin.editing.undo import undone
-from crm.admin.verbs import values
 from crm.admin.verbs.commit_check import check_commit
 from crm.admin.verbs.secrecy import Secrets, marked_by
 from crm.admin.verbs.target import Target, conditional_commit
@@ -44,21 +43,16 @@ CLIENT = "console"
 class Draft:
     """A prepared change of the configuration.
 
-    It is a `text` in the configure language, the number of an earlier `version`, `parameters` of a `resource`, or the
-    name of an object to `delete`. `whole`: the text replaces the whole configuration. A parameter without a value
-    returns to its default.
+    It is a `text` in the configure language, the number of an earlier `version`, the `entries` of a form, or the
+    name of an object to `delete`. `whole`: the text replaces the whole configuration.
     """
 
     text: str = ""
     whole: bool = False
     version: int = 0
-    resource: str = ""
-    parameters: tuple[tuple[str, str], ...] = ()
     delete: str = ""
     secret: tuple[str, ...] = ()
     """Parameters that their agent's metadata marks as private. Pages do not show their values."""
-    new: bool = False
-    """True if the text only creates objects. It then replaces none."""
     seen: Mapping[str, str] | None = None
     """The objects when the editor of the whole text was opened (`crm.admin.editing.edited_text`)."""
     entries: Entries | None = None
@@ -68,7 +62,7 @@ class Draft:
     @property
     def about(self) -> str:
         """The resource or constraint that the draft changes, if it is a single one."""
-        return self.entries.subject if self.entries and self.entries.kind == "edit" else self.resource
+        return self.entries.subject if self.entries and self.entries.kind == "edit" else ""
 
     @property
     def title(self) -> str:
@@ -80,7 +74,7 @@ class Draft:
             return f"Go back to version {self.version}"
         if self.delete:
             return f"Delete {self.delete}"
-        return f"Change {self.resource or 'the configuration'}"
+        return "Change the configuration"
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,24 +141,13 @@ def _apply(target: Target, configuration: Configuration, draft: Draft) -> Work |
         configuration.replace_with(rolled_back(configuration.base, version(draft.version)))
     elif draft.delete:
         configuration.delete([draft.delete])
-    elif draft.resource:
-        _set_parameters(configuration, draft)
     elif draft.whole and draft.seen is not None:
         both = edited_text.merged(draft.seen, draft.text, configuration.text(hide_secrets=True), configuration.text())
         configuration.apply(both, Mode.REPLACE, keep=(ownership.Kind.CERTIFICATE,))
     else:
-        mode = Mode.REPLACE if draft.whole else Mode.CREATE if draft.new else Mode.UPDATE
+        mode = Mode.REPLACE if draft.whole else Mode.UPDATE
         configuration.apply(statements.parse(draft.text), mode)
     return None
-
-
-def _set_parameters(configuration: Configuration, draft: Draft) -> None:
-    for name, value in draft.parameters:
-        if value:
-            values.put(configuration.target, draft.resource, name, value)
-        else:
-            values.delete(configuration.target, draft.resource, name)
-    forms.restore_secrets(configuration)
 
 
 def secret_names(cib: _Element, draft: Draft) -> tuple[str, ...]:

@@ -17,8 +17,8 @@ import json
 import re
 import secrets
 from collections.abc import Collection, Mapping
-from dataclasses import asdict, dataclass, field
-from typing import Final
+from dataclasses import asdict, dataclass, field, fields
+from typing import Any, Final
 
 lazy from cryptography.exceptions import InvalidTag
 lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -74,7 +74,8 @@ class Cover:
 
 def sealed(draft: Draft, cover: Cover, session: str) -> str:
     """Return a draft and its secrets in encrypted form. Only this console can read it, and only in this session."""
-    plain = json.dumps({"draft": asdict(draft), "marks": cover.values})
+    # The page may go on at another node. `parameters`: 0.6.0 reads it.
+    plain = json.dumps({"draft": asdict(draft) | {"parameters": ()}, "marks": cover.values})
     return f"{_encrypted(_PROCESS_KEY, session)}.{sealed_text(plain, session)}"
 
 
@@ -90,8 +91,11 @@ def opened(text: str, session: str) -> tuple[Draft, Mapping[str, str]]:
     """
     found = json.loads(opened_text(text.rpartition(".")[2], session))
     draft = found["draft"]
-    draft |= {"parameters": tuple(map(tuple, draft["parameters"])), "secret": tuple(draft["secret"])}
-    return Draft(**draft | {"entries": draft.get("entries") and Entries(**draft["entries"])}), found["marks"]
+    draft["secret"] = tuple(draft["secret"])
+    # A console of 0.6.0 seals further fields, which are empty.
+    known: dict[str, Any] = {each.name: draft[each.name] for each in fields(Draft) if each.name in draft}
+    known["entries"] = draft["entries"] and Entries(**draft["entries"])
+    return Draft(**known), found["marks"]
 
 
 def sealed_text(plain: str, session: str) -> str:

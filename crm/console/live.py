@@ -354,7 +354,7 @@ async def _notice(client: AsyncClient, heard: asyncio.Event, changed: Changed) -
 
     This is needed because `_listen` only gets the events of this node.
     """
-    with contextlib.suppress(ApiError):  # a daemon of an older version, which is about to be restarted
+    with contextlib.suppress(ApiError):  # the connection is gone; `_listen` tells that
         async for found in client.subscribe("cib.changes"):
             changed.on_change(found["resources"])
             heard.set()

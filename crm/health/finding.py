@@ -42,7 +42,7 @@ class Identity(NamedTuple):
 
     @property
     def coarse(self) -> Identity:
-        """The identity as Vigil 0.4 knows it."""
+        """The identity as Vigil 0.4 has stored it."""
         return Identity(self.code, self.subject)
 
 
@@ -73,7 +73,7 @@ class Finding:
     """The id of the finding that has caused it."""
 
     def __post_init__(self) -> None:
-        # Agents and older members pass on what applications write. All outputs begin here.
+        # Agents pass on what applications write. All outputs begin here.
         for name in ("subject", "cause", "item", "reason"):
             object.__setattr__(self, name, printable(getattr(self, name)))
 

@@ -142,7 +142,7 @@ class Sight:
         if any(probe.synapse >= 0 for each in alike for probe in plan.find_exact(each, "monitor", node, 0)):
             return None
         if active := next((each for each in alike if node in each.active_nodes), None):
-            # An older member records each look. The history would then say that the new parameters are in use.
+            # A look with news is recorded. The history would then say that the new parameters are in use.
             is_outdated = active in plan.redefined or active in plan.reload or active in plan.awaits_rollout
             return None if is_outdated else active
         return alike[0] if is_sought(plan, alike[0], node) else None

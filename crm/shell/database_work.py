@@ -43,7 +43,7 @@ class Order:
 
     def copy(self, target: Target, configuration: Configuration) -> Work:
         data = databases.one(state_in(configuration.base), self.resource)
-        name, node = data.name, databases.check_copy_order(target, data, self.node)
+        name, node = data.name, databases.check_copy(data, self.node)
 
         def prove(run: Run) -> Report:
             databases.await_standby(run.target, name, node, self.timeout_s, run.tell)
@@ -152,7 +152,7 @@ class Order:
 
 def _work(data: Copies, words: str, event: str, *actions: Action) -> Work:
     def record(run: Run) -> None:
-        with suppress(ApiError):  # An older daemon, or a user with limited rights, still gets the work done.
+        with suppress(ApiError):  # A user with limited rights still gets the work done.
             run.target.call("events.request", text=event)
 
     return Work(

@@ -50,7 +50,7 @@ class PeerFacts:
         self._tell_all(self._network.streams.greeting)
 
     def tell_time(self) -> None:
-        """Send the time of day to the other nodes if it is due. Older versions expect `watchdog_ms` in each message."""
+        """Send the time of day to the other nodes if it is due. `watchdog_ms` marks the message; 0.6.0 reads it."""
         if now_ms() >= self._clocks_due_ms:
             self._clocks_due_ms = now_ms() + INTERVAL_MS
             self._tell_all(json.dumps({"watchdog_ms": presumed_ms(self._config), "clock_ms": wall_ms()}).encode())

@@ -20,7 +20,6 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from agents.common.net.echo import Echo
-from agents.common.net.echo import checksum as checksum  # Its import path up to 0.4.0.
 from agents.common.process.clock import now_ms, shared_ticks
 from messaging.config import Endpoint, MessagingConfig, TieBreakerConfig
 from messaging.errors import SetupError

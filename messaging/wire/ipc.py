@@ -191,13 +191,13 @@ def _read_view(document: dict[str, Any]) -> View:
         group=frozenset(document["group"]),
         quorate=document["quorate"],
         reason=document["reason"],
-        shortfall=Shortfall(document.get("shortfall", Shortfall.UNTOLD)),
+        shortfall=Shortfall(document["shortfall"]),
         joined=_read_members(document["joined"]),
         left=_read_members(document["left"]),
         graceful=frozenset(document["graceful"]),
-        fences_later=bool(document.get("fences_later", False)),
-        unsaved=bool(document.get("unsaved", False)),
-        dead=frozenset(document.get("dead", ())),
+        fences_later=bool(document["fences_later"]),
+        unsaved=bool(document["unsaved"]),
+        dead=frozenset(document["dead"]),
     )
 
 

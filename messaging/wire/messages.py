@@ -171,7 +171,7 @@ class Install:
     reason: str
     flushes: tuple[Flush, ...]
     roll: Roll = EMPTY_ROLL
-    shortfall: Shortfall = Shortfall.UNTOLD
+    shortfall: Shortfall = Shortfall.OTHER
 
 
 @dataclass(frozen=True, slots=True)
@@ -453,7 +453,6 @@ def _install(message: Install) -> bytes:
             _members(message.members),
             _ids(message.group),
             _ids(message.graceful),
-            # Members before 0.4.0 read only the two lowest bits.
             bytes([message.quorate | message.satisfied << 1 | message.shortfall << 2]),
             _text(message.reason, MAX_REASON_BYTES),
             bytes([len(message.flushes)]),

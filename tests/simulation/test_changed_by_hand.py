@@ -11,7 +11,6 @@ from agents.types import Operation
 from crm.cib.operations import Kind
 from crm.cib.operations import Operation as Change
 from crm.cib.records.reprobes import UNWATCHED
-from crm.core.executor import core as executor
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import PROMOTED, STARTED
 from crm.simulator.cluster.configuration import Configuration
@@ -316,18 +315,6 @@ def test_a_spare_node_that_hangs_stops_no_running_service() -> None:
         run.world.run_for(30_000)
         assert (places(run), run.world.watch.counts.starts, run.world.power.cuts) == (["n1"], starts, 0)
         run.world.boxes[2].missing.answers.clear()
-
-    passes(story, cluster())
-
-
-def test_an_older_executor_records_each_look(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(executor, "LOOK", "unknown")
-
-    def story(run: Course) -> None:
-        run.world.boxes[3].missing.agents.add("Dummy")
-        during(run, "cluster", lambda run: move(run, "n1", "n2"))
-        assert places(run) == ["n2"]
-        assert run.world.dc().node.controller.coordinator.idle
 
     passes(story, cluster())
 

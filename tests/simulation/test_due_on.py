@@ -8,7 +8,6 @@ import pytest
 from calm_cluster import play
 from test_dead_server import SOON_MS, cluster
 
-from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from agents.types import OcfCode
 from crm.api.server import Call
 from crm.daemon.methods.fencing import FencingMethods
@@ -220,25 +219,5 @@ def test_members_that_all_restart_reboot_the_node_again(switch: Switch) -> None:
             run.world.power_on(number)
         run.world.run_for(2 * AGAIN_MS)  # A cluster that starts waits for its absent nodes at first.
         assert run.world.boxes[lost].powered
-
-    tell(story, switch, cluster("onoff"))
-
-
-def test_a_dc_of_an_earlier_version_leaves_the_on_to_another_member(switch: Switch) -> None:
-    def story(run: Course) -> None:
-        lost = lose_one(run)
-        old = run.world.boxes[dc_of(run)].node
-        assert old is not None
-        for name in ("fence_due", "fence_rank"):
-            old.peers.handler(name, unknown)
-        old.fencing.core.due.take = lambda record: None
-        old.fencing.core.due.of = lambda target: None
-        old.fencing.core.due.all = list
-        switch.fail.clear()
-        run.world.run_for(AGAIN_MS)
-        assert run.world.boxes[lost].powered
-
-    async def unknown(params: dict[str, Any]) -> None:
-        raise ApiError(UNKNOWN_METHOD, "this node knows no such method")
 
     tell(story, switch, cluster("onoff"))

@@ -10,7 +10,6 @@ from agents.types import OcfCode, Operation, OperationResult
 from crm.core.controller.transitions.graph import Graph
 from crm.daemon.base import clock
 from crm.daemon.cib.automatic_changes import DC_VERSION
-from crm.daemon.executor.remotes import Remotes
 from crm.health.status import spare_checks
 from crm.policy import spares
 from crm.policy.state import unpack
@@ -144,19 +143,6 @@ def test_a_copy_on_a_remote_node(kind: str) -> None:
         assert places(run) == ["n1"]
 
     passes(story, checked(cluster_with(kind)), remotes=1)
-
-
-def test_a_remote_node_of_an_older_version_is_not_checked(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Remotes, "takes_checks", lambda self, name: False)
-
-    def story(run: Course) -> None:
-        prefer(run, "n1", 1000)
-        run.world.run_for(5_000)
-        calls = listen(run)
-        run.world.run_for(2 * ROUND_MS)
-        assert {call.node for call in calls} == {"n2", "n3"}
-
-    passes(story, checked(cluster_with("machine")), remotes=1)
 
 
 def test_a_check_that_times_out_stops_nothing_and_fences_nobody() -> None:

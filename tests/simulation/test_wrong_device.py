@@ -8,9 +8,7 @@ import pytest
 from calm_cluster import play
 from test_dead_server import cluster, places
 
-from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from agents.types import OcfCode
-from crm.daemon.fencing.power_questions import TELL
 from crm.daemon.node.assembly import Node
 from crm.daemon.node.overview import overview
 from crm.health.status.fence_notices import wrong_devices
@@ -116,17 +114,12 @@ def test_one_wrong_answer_takes_no_fencing_away(switch: Switch) -> None:
     tell(story, switch)
 
 
-def test_the_next_member_asks_if_the_first_has_an_earlier_version(switch: Switch) -> None:
-    async def unknown(params: dict[str, Any]) -> None:
-        raise ApiError(UNKNOWN_METHOD, "this node knows no such method")
-
+def test_the_next_member_asks_if_the_first_does_not(switch: Switch) -> None:
     def story(run: Course) -> None:
-        old = run.world.boxes[1].node
-        old.peers.handler(TELL, unknown)
-        old.fencing.core.reports.due = lambda *_: None
+        run.world.boxes[1].node.fencing.core.reports.due = lambda *_: None
         switch.lost.add("n1")
         run.world.run_for(SHORTEST_MS)
-        assert [bool(warnings(run, at)) for at in (1, 2, 3)] == [False, True, True]
+        assert [bool(warnings(run, at)) for at in (1, 2, 3)] == [True, True, True]
 
     tell(story, switch)
 

@@ -14,8 +14,6 @@ ROOT = Path(__file__).resolve().parents[2]
 OLDER_MEMBERS = {
     "agents/checks/problem.py of",
     "agents/keeper/cluster.py _details_of_older_daemon",
-    "crm/cib/replication/wire.py _hangs_at_older_member",
-    "crm/health/status/waiting.py _shortfall_of_older_member",
 }
 """Fallbacks for a member that sends only the sentence."""
 STORED = {"crm/core/events/words.py _devices_of_older_event", "crm/core/events/words.py is_confirmation"}

@@ -150,9 +150,8 @@ class Fence(Command[None]):
 
     @property
     def request(self) -> dict[str, Any]:
-        """Parameters of `node.fence`. Unused options are left out, since an older daemon does not know them."""
-        given = {"node": self.node, "action": self.action, "delay_ms": self.delay_ms, "tolerance_ms": self.tolerance_ms}
-        return {name: value for name, value in given.items() if value != 0}
+        """Parameters of `node.fence`."""
+        return {"node": self.node, "action": self.action, "delay_ms": self.delay_ms, "tolerance_ms": self.tolerance_ms}
 
     def run(self, target: Target, author: Author) -> None:
         target.call("node.fence", **self.request)

@@ -10,7 +10,6 @@ lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.target import Target, read
 from crm.cib import difference, xml
 
@@ -44,7 +43,4 @@ def check_commit(target: Target, before: _Element, after: _Element) -> None:
     except ApiError as error:
         if error.code in REFUSALS and not xml.version(before).same_configuration(xml.version(read(target))):
             raise OutdatedPlanError from None
-        if error.code != errors.UNKNOWN_METHOD:
-            raise
-        # The daemon is of an earlier version. A copy makes those of its checks that need only the CIB.
-        DocumentTarget(before).call("cib.check", steps=steps)
+        raise

@@ -4,7 +4,7 @@ During maintenance nothing is monitored. When it ends, the cluster repairs every
 check reports these resources before. It runs the monitor of each agent by hand and records nothing.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -12,7 +12,6 @@ from agents.types import ExecStatus, OcfCode, Standard
 from crm.admin.verbs import run_agent
 from crm.admin.verbs.resources import state_of
 from crm.admin.verbs.target import Target, local_node
-from crm.cib.records import reprobes
 from crm.policy.model import Bundle, ClusterState, Primitive, Resource
 
 _ACTIVE: Final = frozenset((0, 8, 190, 191))
@@ -54,17 +53,6 @@ def check(target: Target) -> list[Checked]:
 def absent(target: Target) -> list[str]:
     """Return the machines on which nobody can check, because they are not in the cluster now."""
     return [node.name for node in state_of(target).nodes if not (node.online or node.is_guest)]
-
-
-def pass_on(target: Target, changes: Iterable[tuple[str, str]]) -> None:
-    """Have these resources probed on these nodes, if the DC will not look by itself when their maintenance ends.
-
-    A DC of an earlier version does not. It also marks no node as unwatched.
-    """
-    if any(reprobes.unwatched(node.attributes) for node in state_of(target).nodes):
-        return
-    for resource, node in changes:
-        target.call("resource.refresh", resource=resource, node=node, alone=True)
 
 
 def _left_alone(state: ClusterState, name: str) -> Iterator[Primitive]:

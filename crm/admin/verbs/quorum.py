@@ -12,8 +12,6 @@ from typing import Any, Final
 
 lazy from lxml.etree import _Element
 
-from agents.common.ipc import errors
-from crm.admin.verbs.problems import VerbError
 from crm.cib.settings import Reader
 from messaging.quorum import forecast
 from messaging.quorum.forecast import Standing
@@ -84,16 +82,9 @@ def _read(answer: Mapping[str, Any]) -> Quorum:
 
 
 def standing(answer: Mapping[str, Any]) -> tuple[Standing, dict[int, str]]:
-    """Return the state of the votes for a forecast, and the names of the nodes.
-
-    Raise VerbError if the daemon's version does not report them.
-    """
-    try:
-        found = forecast.read_standing(answer["standing"])
-        names = {int(node_id): str(name) for node_id, name in answer["names"].items()}
-    except KeyError, TypeError, ValueError:
-        text = "the daemon of this node is of another version: it does not report the votes"
-        raise VerbError(errors.UNKNOWN_METHOD, text, subject="quorum") from None
+    """Return the state of the votes for a forecast, and the names of the nodes."""
+    found = forecast.read_standing(answer["standing"])
+    names = {int(node_id): str(name) for node_id, name in answer["names"].items()}
     detail = answer.get("evidence_detail") or {}
     holders = [node_id for node_id, name in names.items() if name == detail.get("master")]
     vote = frozenset(int(node_id) for node_id in detail.get("granted_to") or ())

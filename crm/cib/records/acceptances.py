@@ -1,6 +1,6 @@
 """Reads and writes the findings that a person has accepted (`crm cluster accept`).
 
-Each is a cluster property with the id of the finding in its name. Earlier versions ignore it.
+Each is a cluster property with the id of the finding in its name.
 """
 
 from datetime import UTC, datetime

@@ -1,6 +1,6 @@
 """The attributes in which the entry of a failed monitor says when its service was last known to work.
 
-They are lengths of time before the failure, because the clocks of the nodes may differ. Vigil 0.5 writes none.
+They are lengths of time before the failure, because the clocks of the nodes may differ. Stored entries may lack them.
 """
 
 from typing import Final

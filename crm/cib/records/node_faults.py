@@ -87,6 +87,6 @@ def read(attributes: Mapping[str, str]) -> list[Fault]:
 def _fault(value: Mapping[str, Any]) -> Fault:
     users, holders, fit = (tuple(map(str, value[name])) for name in ("users", "holders", "fit"))
     kind, phase = Kind(value["kind"]), Phase(value["phase"])
-    inferred, own = bool(value.get("inferred")), bool(value.get("own", fit))  # 0.5.0 does not write `own`.
+    inferred, own = bool(value.get("inferred")), bool(value.get("own", fit))  # Stored records may lack `own`.
     signs = inferred, own, bool(value.get("isolated")), bool(value.get("remounted"))
     return Fault(kind, str(value["item"]), phase, str(value["cause"]), users, holders, fit, *signs)

@@ -2,8 +2,6 @@
 
 A look is a probe of a resource whose state on a node is recorded already, but may be outdated. Its result enters the
 history only if it is news. `crm.policy.reprobe_triggers` says when the cluster looks.
-
-Members of older versions take a look for an ordinary probe, and the two attributes for ordinary transient attributes.
 """
 
 from collections.abc import Iterator, Mapping

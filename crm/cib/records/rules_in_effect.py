@@ -5,8 +5,8 @@ members must use the same values, whatever their own clocks and time zones say. 
 the cluster option `rules-in-effect` with the sets whose rule holds, and corrects it. The change is delivered before the
 orders of that decision. `Reader.agreed` reads the record.
 
-The record is a change of the configuration, so members of older versions accept it. It lists only sets that the daemons
-read, and most clusters never have one.
+The record is a change of the configuration. It lists only sets that the daemons read,
+and most clusters never have one.
 
 The access control lists must hold from the moment of a commit, and without a DC. So `enable-acl` cannot have a rule.
 The node that gets a request checks this. Members cannot: older ones would apply what newer ones refuse.

@@ -25,7 +25,7 @@ LARGE_BYTES: Final = 256 * 1024
 
 _LINEAGE: Final = b"lineage "
 _EARLIER: Final = b"<?earlier "
-"""Begins the list of earlier configurations at the end of a copy. Older versions ignore it."""
+"""Begins the list of earlier configurations at the end of a copy."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -349,7 +349,7 @@ class CibStore:
         ]
 
     def _content(self, serial: int, path: Path) -> str:
-        """Return `content` of an earlier version; "" if it is damaged. Version 0.3.0 has not written that field."""
+        """Return `content` of an earlier version; "" if it is damaged. Signatures stored by 0.3.0 lack that field."""
         if (found := self._contents.get(serial)) is None:
             try:
                 signature = Signature.parse(_signature_path(path).read_text(encoding="utf-8"))

@@ -105,9 +105,7 @@ def decode(payload: bytes) -> Message:
             case "durable":
                 return Durable(_mark(data["m"]), Version.parse(data["v"]), _text(data["d"]))
             case "unsaved":
-                reason = _text(data["why"])
-                hangs = bool(data["hangs"]) if "hangs" in data else _hangs_at_older_member(reason)
-                return Unsaved(_mark(data["m"]), reason, hangs)
+                return Unsaved(_mark(data["m"]), _text(data["why"]), bool(data["hangs"]))
             case "differs":
                 return Differs(Version.parse(data["v"]), _text(data["d"]))
             case other:
@@ -180,8 +178,3 @@ def _number(value: object) -> int:
     if not isinstance(value, int) or isinstance(value, bool):
         raise ValueError(f"expected a number, got {value!r}")
     return value
-
-
-def _hangs_at_older_member(reason: str) -> bool:
-    """Return whether the disk of a member before 0.4.0 hangs. Such a member sends only the sentence."""
-    return "the disk does not answer" in reason

@@ -12,7 +12,6 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.editing.configuration import Configuration
 from crm.admin.editing.edited_text import seen_in
-from crm.admin.editing.grammar.words import quote
 from crm.admin.verbs.constraints import sentences
 from crm.admin.verbs.lifecycle import is_promotable
 from crm.admin.verbs.secrecy import Secrets
@@ -25,7 +24,6 @@ from crm.console.drafts import Draft, current
 from crm.console.forms import cluster, constraints, resources
 from crm.console.forms.pairs import META, PARAMETERS, UTILIZATION
 from crm.console.hidden_secrets import Cover, opened, restored, sealed
-from crm.console.pages.parameters import changes
 from crm.console.rights import Rights
 from crm.console.unsent_forms import UNFINISHED
 from crm.forecast.review.dependencies import GROUP, Dependencies
@@ -95,8 +93,7 @@ def _graph(cib: _Element) -> Markup | None:
 def draft_of(form: Mapping[str, object], session: str) -> Draft:
     """Read a draft from a form.
 
-    It can be a sealed draft with the values of its form, a text, an earlier version, or a name to delete. A page that
-    an earlier release has served sends the parameters of a resource, or the fields of a new one, without a seal.
+    It can be a sealed draft with the values of its form, a text, an earlier version, or a name to delete.
     """
     known, marks = opened(str(form["sealed"]), session) if form.get("sealed") else (None, {})
     if known is not None and known.entries:
@@ -117,22 +114,5 @@ def draft_of(form: Mapping[str, object], session: str) -> Draft:
         return Draft(version=int(version))
     if form.get("delete"):
         return Draft(delete=str(form["delete"]))
-    secret = tuple(name.removeprefix("secret.") for name in form if name.startswith("secret."))
-    if form.get("resource"):
-        return Draft(resource=str(form["resource"]), parameters=changes(form), secret=secret)
-    if form.get("agent"):
-        return Draft(_statement(form), secret=secret, new=True)
     text = restored(str(form.get("text", "")).replace("\r\n", "\n"), marks)
     return replace(known or Draft(), text=text, whole=form.get("whole") == "yes")
-
-
-def _statement(form: Mapping[str, object]) -> str:
-    """Return the new resource in the configure language."""
-    words = [f"primitive {quote(str(form.get('id', '')))} {form['agent']}"]
-    given = {name.removeprefix("p."): str(value) for name, value in form.items() if name.startswith("p.") and value}
-    if given:
-        words.append("params " + " ".join(f"{name}={quote(value)}" for name, value in given.items()))
-    interval = str(form.get("interval") or "")
-    if interval:
-        words.append(f"op monitor interval={quote(interval)}")
-    return " \\\n    ".join(words) + "\n"

@@ -8,7 +8,6 @@ from aiohttp import web
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.target import Target
-from crm.config.releases import too_old
 from crm.console.pages import lookup
 lazy from crm.console.web import Console, Visitor
 
@@ -31,7 +30,7 @@ def read(target: Target, service: str, node: str, limit: int) -> Journal | None:
     except ApiError as error:
         if error.code in (errors.NOT_FOUND, errors.PERMISSION_DENIED):
             return None
-        return Journal(node, problem=too_old(node) if error.code == errors.UNKNOWN_METHOD else error.message)
+        return Journal(node, problem=error.message)
 
 
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:

@@ -7,7 +7,6 @@ from urllib.parse import quote
 from lxml.etree import _Element
 
 from agents.common import secrecy
-from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.resources import state_in
@@ -15,7 +14,6 @@ from crm.admin.verbs.target import Target, read
 from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import UTILIZATION, Reader
-from crm.config.releases import too_old
 from crm.console.pages import grid, holds, lookup
 from crm.console.pages.buttons import Button, node_buttons
 from crm.console.pages.resource import said
@@ -100,7 +98,7 @@ def _machine(target: Target, node: NodeStatus) -> dict[str, Any]:
         found["version"] = {**about.get("last_releases", {}), **about.get("releases", {})}.get(node.name, "")
         found |= target.call("node.machine", node=node.name)
     except ApiError as error:
-        found["problem"] = too_old(node.name) if error.code == errors.UNKNOWN_METHOD else error.message
+        found["problem"] = error.message
     return found
 
 

@@ -65,12 +65,3 @@ def of_resource(element: etree._Element | None) -> list[Setting]:
     given = Reader(element).parameters(element)
     declared = Secrets(element.getroottree().getroot()).declared(element.get("id", ""))
     return list(settings(given, described(element), declared))
-
-
-def changes(form: Mapping[str, object]) -> tuple[tuple[str, str], ...]:
-    """Return the parameters that the user has changed in a form.
-
-    `was.NAME` has the value that the field had at first. So changes that others made in the meantime are kept.
-    """
-    fields = {name.removeprefix("p."): str(value) for name, value in form.items() if name.startswith("p.")}
-    return tuple((name, value) for name, value in fields.items() if value != form.get(f"was.{name}"))

@@ -173,7 +173,7 @@ def _cover(draft: Draft) -> Cover:
     typed = (
         [(draft.entries.setting(name), value) for name, value in draft.entries.typed.items()] if draft.entries else []
     )
-    for name, value in (*draft.parameters, *typed):
+    for name, value in typed:
         cover.value(name, value)
     return cover
 

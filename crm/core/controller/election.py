@@ -20,7 +20,7 @@ they could misunderstand what the others write.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from crm.cib.replication.lineage import Standing
 from crm.cib.xml import Version, feature_key
@@ -57,9 +57,9 @@ class Facts:
     same_boot: bool = False
     cib_feature_set: str = ""
     """The feature set in its CIB, on which its previous cluster had agreed."""
-    places: Mapping[str, Mapping[str, Sequence[str] | None] | None] | None = None
+    places: Mapping[str, Mapping[str, Sequence[str] | None] | None] = field(default_factory=dict)
     """By node: the resources that may be active there, for the interlock (`crm.core.interlock`). This includes nodes
-    outside the group. None if the member's version has no interlock."""
+    outside the group."""
     was_away: bool = False
     view_unsaved: bool = False
     """Its disk lacks the number of this view."""

@@ -150,22 +150,21 @@ class InterlockGuard:
         """
         # Two parts of a cluster may have reached the same epoch with different configurations.
         self._remotes, self._early = (None, frozenset()), (None, False)
-        remembered = facts[source].places or {}
+        remembered = facts[source].places
         rows: dict[str, Row | None] = {}
         # A source that has just restarted may know nothing about a remote node.
         for each in sorted(facts.values(), key=lambda each: each.node_id):
-            rows = {**(each.places or {}), **rows}
+            rows = {**each.places, **rows}
         rows = {**rows, **remembered}
         for each in facts.values():
-            # A member of an older version reports no places. Keep the remembered ones.
-            own = (self._interlock.rows if each.places is None else each.places).get(each.name) or {}
+            own = each.places.get(each.name) or {}
             theirs = {} if each.node_id == source else remembered.get(each.name) or {}
             if each.cold and not each.same_boot:
                 theirs = {what: orders for what, orders in theirs.items() if _history(what) in probed}
             arrived = _unheard(theirs, own, each.name, each.cold)
             # The source, too, may have been cut off when a live migration began.
             for other in sorted(facts.keys() - {source, each.node_id}):
-                seen = (facts[other].places or {}).get(each.name) or {}
+                seen = facts[other].places.get(each.name) or {}
                 arrived = {**_unheard(seen, own, each.name, cold=False), **arrived}
             rows[each.name] = {**own, **arrived}
         self._interlock.agree(rows)

@@ -210,7 +210,7 @@ def fenced_by(record: Record) -> str:
 
 
 def _devices_of_older_event(record: Record) -> str:
-    """Return the devices from the text. They are only there if a member before 0.4.0 took part."""
+    """Return the devices from the text. Events that were stored before 0.4.0 have them only there."""
     text = str(record.get("text", ""))
     return text.partition(" by ")[2] if text.startswith(f"{record['target']} was fenced by ") else ""
 

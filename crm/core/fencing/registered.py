@@ -116,10 +116,6 @@ class Registered:
         """Merge the registrations of another member. The last change of each device and level counts."""
         devices = {str(name): (str(agent), dict(parameters)) for name, agent, parameters in known["devices"]}
         levels = {(str(target), int(index)): tuple(names) for target, index, names in known["levels"]}
-        if "stamps" not in known:  # a member with an older version sends everything that exists
-            self.devices, self.levels = devices, levels
-            self._stamps = dict.fromkeys([*((name, 0) for name in devices), *levels], (0, ""))
-            return
         for name, index, number, by in known["stamps"]:
             if (number, by) <= self._stamps.get((name, index), (-1, "")):
                 continue

@@ -253,7 +253,7 @@ class Connection:
 
     def _hand_over(self, event: TakenOver, now_ms: int) -> list[Effect]:
         """End the orders that reached the machine after another member had taken over. That one reports the others."""
-        ignored = [each for key, each in self._orders.items() if event.taken is not None and key not in event.taken]
+        ignored = [each for key, each in self._orders.items() if key not in event.taken]
         self._sent.difference_update(order.transition_key for order in ignored)
         stopped = [_OK] if self.state is State.LEAVING else []
         return [*self._give_up(ignored), *self._end(Gone(left=False, taken_over=not stopped)), *stopped]

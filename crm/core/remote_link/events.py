@@ -95,8 +95,8 @@ class Reported:
 class TakenOver:
     """Another member holds the connection now."""
 
-    taken: Collection[str] | None
-    """The transition keys of the orders that the machine carries out. Older versions do not send them."""
+    taken: Collection[str]
+    """The transition keys of the orders that the machine carries out."""
 
 
 @dataclass(frozen=True, slots=True)

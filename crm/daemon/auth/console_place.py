@@ -20,7 +20,7 @@ class ConsolePlace:
     def url(self) -> str:
         """Return the address; empty when the console has ended, or has never run."""
         pid, _, started = _read(self._process).partition(" ")
-        # Without a start time, the console has reported to 0.5.0, or runs in a namespace that the daemon cannot see.
+        # Without a start time, the console runs in a namespace that the daemon cannot see.
         has_ended = bool(started) and start_time(int(pid)) != started
         return "" if has_ended else _read(self._address)
 

@@ -93,8 +93,6 @@ class Line:
     """The secret parameters, each with its resource, that orders to the machine have needed."""
     resources: str = ""
     """The outline that the stream has carried last."""
-    knows_looks: bool = False
-    """Whether the machine's version knows looks. An older one would record a check that times out as a failure."""
 
     def send(self, frame: frames.Frame) -> None:
         if self.stream is None:
@@ -185,9 +183,9 @@ class Remotes:
         """Pass an order to a remote node."""
         self._handle(self._line(order.action.node or ""), events.Ordered(order))
 
-    def takes_checks(self, name: str) -> bool:
-        """Return whether a remote node is connected to this member, and can be checked as a spare node."""
-        return any(line.core.name == name and line.knows_looks for line in self._connected())
+    def is_connected(self, name: str) -> bool:
+        """Return whether a remote node is connected to this member."""
+        return any(line.core.name == name for line in self._connected())
 
     async def certify(self, container: str) -> Path:
         """Return the file with the certificate that admits a container of a bundle.
@@ -294,7 +292,6 @@ class Remotes:
         if first is None or first.get("do") != "taken":
             reason = stream.problem if first is None else str(first.get("reason"))
             return self._failure(line, ConnectFailure.REFUSED, f"{name} does not take this member: {reason}")
-        line.knows_looks = bool(first.get("looks"))
         self._tell_resources(line)
         return _told(first)
 
@@ -305,10 +302,9 @@ class Remotes:
 
     def _on_frame(self, line: Line, stream: Stream, frame: frames.Frame | None) -> None:
         match frame:
-            case {"do": "over", "by": member, **rest} if member != self._node.settings.node_name:
+            case {"do": "over", "by": member, "open": list(orders)} if member != self._node.settings.node_name:
                 _log.info("%s has taken over the connection to %s", member, line.core.name)
-                orders = rest.get("open")
-                self._handle(line, events.TakenOver(orders if isinstance(orders, list) else None))
+                self._handle(line, events.TakenOver(orders))
             case None | {"do": "over" | "left"}:
                 self._handle(line, events.Closed(stream.problem, silent=stream.problem == SILENT))
             case {"do": "report"}:

@@ -51,7 +51,7 @@ class _Basis:
 
 
 class SpareChecking:
-    """Runs the checks of one member. `takes_checks` says whether a remote node knows them."""
+    """Runs the checks of one member. `is_connected` says whether a remote node is connected to it."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class SpareChecking:
         policy: PolicyClient,
         tasks: Tasks,
         perform: Callable[[list[Effect]], None],
-        takes_checks: Callable[[str], bool],
+        is_connected: Callable[[str], bool],
     ) -> None:
         self._core = spare_checks.SpareChecks(cib, controller.me.crm_id)
         self._controller = controller
@@ -68,7 +68,7 @@ class SpareChecking:
         self._policy = policy
         self._tasks = tasks
         self._perform = perform
-        self._takes_checks = takes_checks
+        self._is_connected = is_connected
         self._timer: asyncio.TimerHandle | None = None
         self._due_ms = 0
         self._checks = Graph(())
@@ -135,7 +135,7 @@ class SpareChecking:
             await self._list()
         ready = self._may_check and self._is_listed
         order = self._core.next(now_ms()) if ready else None
-        if order is not None and (order.action.router is None or self._takes_checks(order.action.node or "")):
+        if order is not None and (order.action.router is None or self._is_connected(order.action.node or "")):
             self._perform([Execute(order)])
         self._is_busy = False
         round_ms = spare_checks.interval_ms(self._cib.document)
@@ -159,7 +159,7 @@ class SpareChecking:
         self._checks = checks
         self._core.use(checks)
         me = self._controller.me.name
-        if updates := self._core.unlisted(lambda node: node == me or self._takes_checks(node)):
+        if updates := self._core.unlisted(lambda node: node == me or self._is_connected(node)):
             self._perform(self._controller.publish(Changes(tuple(updates), reason="some checks have ended")))
 
     @property

@@ -2,7 +2,7 @@
 
 Theory of operation. The agent runs on the member that monitors the device, where the two take turns
 (`agents.runner.standards.stonith.Sessions`). After the answer, the member in question gets a call. Any reply proves
-that it has outlived the answer, also the error of an earlier version.
+that it has outlived the answer.
 
 Each question and each answer goes to all members. Each member stores the answers "off", because it may restart while
 the node in question is cut off.
@@ -157,11 +157,8 @@ class PowerQuestions:
             if member.name != self._host.name:
                 async with asyncio.timeout(REPLY_S):
                     await self._peers.call(member.node_id, TELL, {"reports": []})
-        except TimeoutError:
+        except TimeoutError, ApiError:
             return None
-        except ApiError as error:
-            if error.code != errors.UNKNOWN_METHOD:
-                return None
         now = self._members().get(member.name)
         return None if now is None else now.incarnation
 

@@ -670,16 +670,16 @@ def _params(wish: Wish) -> dict[str, Any]:
 
 
 def _wish(params: dict[str, Any]) -> Wish:
-    """Return the request of another member. Older versions send fewer fields."""
+    """Return the request of another member."""
     return Wish(
         target=str(params["target"]),
         action=FenceAction(str(params["action"])),
-        reason=str(params.get("reason", "")),
-        delay_ms=int(params.get("delay_ms", 0)),
-        cause=str(params.get("cause", "")),
-        client=str(params.get("client", "")),
-        asked=bool(params.get("asked", False)),
-        began_ms=now_ms() - max(0, int(params.get("ago_ms", 0))),
+        reason=str(params["reason"]),
+        delay_ms=int(params["delay_ms"]),
+        cause=str(params["cause"]),
+        client=str(params["client"]),
+        asked=bool(params["asked"]),
+        began_ms=now_ms() - max(0, int(params["ago_ms"])),
     )
 
 

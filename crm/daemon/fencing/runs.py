@@ -113,7 +113,7 @@ class Hands:
         return f"{self._node}.{self._life}.{call_id}"
 
     async def _stop_there(self, member: int, call_id: int) -> None:
-        with contextlib.suppress(ApiError):  # A member of an earlier version lets its agent run to the end.
+        with contextlib.suppress(ApiError):  # The member has left.
             await self._peers.call(member, "fence_stop", {"call": self._key(call_id)})
 
     async def _stop_for_peer(self, params: dict[str, Any]) -> dict[str, Any]:
@@ -182,9 +182,9 @@ class Hands:
                 timeout_ms=int(params["timeout_ms"]),
                 node=self._node,
             )
-            target = str(params.get("target", ""))  # Older versions do not send it.
+            target = str(params["target"])
             task = self._calls[key] = asyncio.create_task(self._run_and_note(operation, target))
-            if params.get("due"):
+            if params["due"]:
                 self._ons[task] = target
                 task.add_done_callback(self._ons.pop)
             for old in [key for key, task in self._calls.items() if task.done()][:-KEPT_CALLS]:

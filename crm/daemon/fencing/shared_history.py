@@ -184,7 +184,7 @@ class FenceNews:
         return await asyncio.gather(*calls, return_exceptions=True)
 
     async def _hear_all(self, answer: dict[str, Any]) -> None:
-        for name, ago_ms in answer.get("back", {}).items():  # Version 0.5 sends none.
+        for name, ago_ms in answer["back"].items():
             self._past.note_back(name, now_ms() - max(0, int(ago_ms)))
         for entry in answer["events"]:
             await self._hear(entry)
@@ -217,7 +217,7 @@ class FenceNews:
         return {"due": [record.to_json(now_ms()) for record in self._due.all() if target in (None, record.target)]}
 
     async def _hear_due(self, params: dict[str, Any]) -> dict[str, Any]:
-        """Merge another member's records. Earlier versions send none."""
+        """Merge another member's records. An entry of the history may come without any."""
         records = [PendingOn.from_json(told, now_ms()) for told in params.get("due", ())]
         for record in records:
             self._due.take(record)
@@ -244,7 +244,7 @@ class FenceNews:
         return {**asdict(event), "ago_ms": now_ms() - self._past.when(event)}
 
     async def _tell(self, member: int, name: str, params: dict[str, Any]) -> None:
-        # the member has left, or has an older version; a joining node asks for everything
+        # the member has left; a joining node asks for everything
         with contextlib.suppress(ApiError):
             await self._peers.call(member, name, params)
 
@@ -257,7 +257,7 @@ class FenceNews:
         own = (each.key for each in self._past.pending() if each.origin == self._host.name)
         if event.text == LOST and event.key in own:
             return {}  # The sender gave it up in a split, but this node's fencer is still at work.
-        at_ms = now_ms() - max(0, int(params.get("ago_ms", 0)))
+        at_ms = now_ms() - max(0, int(params["ago_ms"]))
         if self._past.note(event, at_ms):
             doubtful = event.outcome is Outcome.DONE and not event.final
             if doubtful and event.target in {name for name, _ in self._group}:

@@ -4,7 +4,7 @@ Theory of operation. The member that has confirmed the `off` makes the first att
 that knows of the `on` looks at it every `PAUSE_S`. It first asks all others what they know about the node, since one of
 them may have heard of a later `off`. Their answers also say who is responsible: a member whose attempt is still
 running, or else the DC, or else the first by name. The DC is preferred because it fences, and so can interrupt the `on`
-when it needs the device. Members of an earlier version know no record, and are never responsible.
+when it needs the device.
 
 Absent members may have been asked to keep the node off. So an `on` is only repeated with quorum, or while all members
 are present that saw the `off`.

@@ -107,7 +107,7 @@ class SelfFencing:
     async def _remembered_ms(self, target: str, own_ms: int) -> int:
         """Return the time of the watchdog of a target that was never heard; 0 unless all members know of it.
 
-        Members of an earlier version know of none. Raise ApiError without quorum.
+        Raise ApiError without quorum.
         """
         if target not in self._stored.times_ms:
             return 0

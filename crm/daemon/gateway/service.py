@@ -206,7 +206,7 @@ class ClusterService:
     async def _carry_out(self, context: Any, command: Command[object], *, careful: bool) -> list[pb.ErrorItem]:
         def act(live: Target, author: Author) -> list[ErrorItem]:
             warnings = _warnings(command, live) if careful else []
-            # Clients of 0.1 are never careful, and rely on getting back the constraints as they asked for them.
+            # A program that is not careful relies on getting back the constraints as they asked for them.
             author = author if careful else Author(PROGRAM)
             apply(command, live, EVERYTHING, author)  # No time has passed since the review.
             return warnings

@@ -54,10 +54,8 @@ class ChangeLock:
     async def admit(self, change: Any, ask: Callable[[int], Awaitable[dict[str, Any]]]) -> None:
         """Let this node prepare a change. Raise an ApiError while another one goes on.
 
-        `change`: the leader's node id and the token. None if an older version leads.
+        `change`: the leader's node id and the token.
         """
-        if change is None:
-            return
         leader, token = int(change[0]), str(change[1])
         async with self._admitting:
             if self._prepared not in (None, (leader, token)) and await self._goes_on(ask):

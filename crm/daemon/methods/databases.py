@@ -15,7 +15,6 @@ from agents.common.ipc.errors import ApiError
 from agents.databases.setup.job import AGENTS
 from crm.api.server import Call
 from crm.cib.settings import Reader
-from crm.config.releases import too_old
 from crm.daemon.auth.access import name_of
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.steps import StepMethods
@@ -41,13 +40,12 @@ class DatabaseMethods(NodeMethods):
             try:
                 return await self._on(server, "inspect", job)
             except ApiError as error:
-                old = error.code == errors.UNKNOWN_METHOD
-                return {"problems": [too_old(server) if old else error.message]}
+                return {"problems": [error.message]}
 
         return dict(zip(job["servers"], await asyncio.gather(*map(on, job["servers"])), strict=True))
 
     async def room(self, call: Call) -> dict[str, Any]:
-        """Return the size of each server's data, and its free space. Members of an earlier version tell nothing."""
+        """Return the size of each server's data, and its free space. A server that cannot tell is left out."""
         job, found = self._job(call), {}
         for server in job["servers"]:
             with suppress(ApiError):

@@ -15,7 +15,6 @@ from agents.common.known_agents import FOLDERS
 from crm.api.server import Call
 from crm.cib import claims
 from crm.cib.settings import Reader
-from crm.config.releases import too_old
 from crm.daemon.auth.access import name_of
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.steps import StepMethods
@@ -67,8 +66,6 @@ class FileMethods(NodeMethods):
         try:
             return await self._steps.on(node, table.steps_of(table.FILES)[step], order, name_of(call.peer))
         except ApiError as error:
-            if error.code == errors.UNKNOWN_METHOD:
-                raise ApiError(errors.UNAVAILABLE, too_old(node)) from None
             raise ApiError(error.code, f"{node}: {error.message}") from None
 
 

@@ -9,7 +9,6 @@ from agents.common.formats import replication_lag
 from crm.api.server import Call
 from crm.cib.maintenance import is_left_alone
 from crm.cib.settings import Reader
-from crm.config import releases
 from crm.core.controller import status
 from crm.daemon.base import clock
 from crm.daemon.methods.base import NodeMethods
@@ -20,8 +19,6 @@ COMPARE_S: Final = 0.05
 """The least time between two comparisons for a resting keeper. A busy cluster has many events that are not for it."""
 RULES_S: Final = 5.0
 """Time between two comparisons if a rule about the time could begin or end a maintenance."""
-_ASKS: Final = "0.6.0"
-"""The first release that asks a keeper of folders to measure. Earlier ones rely on a measurement each second."""
 
 
 class KeeperMethods(NodeMethods):
@@ -70,7 +67,5 @@ class KeeperMethods(NodeMethods):
             if not name.startswith(replication_lag.PREFIX)
         ]
         stamp = zlib.crc32(repr((membership, decisive, document.get("admin_epoch"), document.get("epoch"))).encode())
-        known = node.releases.last
-        others = (each for each in membership["group"] if each != node.settings.node_name)
-        mixed = any(releases.is_older(known.get(each, releases.UNTOLD), _ASKS) for each in others)
-        return {"membership": membership, "values": values, "stamp": f"{stamp:08x}", "mixed": mixed}
+        # `mixed`: a keeper of 0.6.0 reads it, and never rests without it.
+        return {"membership": membership, "values": values, "stamp": f"{stamp:08x}", "mixed": False}

@@ -130,7 +130,7 @@ class MemberMethods(QuorumMethods):
             answer: dict[str, Any] = await self._one(CURRENT, leader, {})
             return answer
 
-        await self._turn.admit(params.get("change"), ask)
+        await self._turn.admit(params["change"], ask)
 
     async def _one(self, question: str, member: int, params: dict[str, Any]) -> Any:
         """Return a member's answer.

@@ -88,8 +88,7 @@ class StepMethods(NodeMethods):
 
     async def _here(self, steps: dict[str, Step], make: MakeJob, busy: asyncio.Lock, params: Values) -> Values:
         order = dict(params)
-        # A member of 0.3.0 names no step if the program has only one.
-        if (name := order.pop("step", next(iter(steps)))) not in steps:
+        if (name := order.pop("step")) not in steps:
             raise ApiError(errors.UNKNOWN_METHOD, f"this node knows no step {name}")
         step = steps[name]
         if not step.changes:

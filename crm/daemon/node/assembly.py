@@ -111,7 +111,7 @@ class Node:
         self.changed = self.controlling.changed
         self.deciding = SchedulerRequests(policy, self.journal, settings.state_dir / "pengine")
         self.spares = SpareChecking(
-            self.controller, self.cib, policy, self._tasks, self.perform, self.remotes.takes_checks
+            self.controller, self.cib, policy, self._tasks, self.perform, self.remotes.is_connected
         )
         self.fencing = Fencing(self.executing.runner, self.peers, NodeHost(self))
         self.cib.listeners.append(self.fencing.news.on_status)

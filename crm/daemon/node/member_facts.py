@@ -49,8 +49,7 @@ class MemberFacts:
         self._view: View | None = None
         self._own: Facts = {}
         self._looked_in: View | None = None
-        self._heard: dict[int, Facts | None] = {}
-        """None for a member before 0.5.0."""
+        self._heard: dict[int, Facts] = {}
         self._sent: dict[int, Facts] = {}
         self._reading: asyncio.Task[None] | None = None
         node.peers.handler(_EXCHANGE, self._on_exchange)
@@ -60,10 +59,8 @@ class MemberFacts:
         await self._look()
         due = (each for each in self._others() if self._heard.get(each, True) or self._sent.get(each) != self._own)
         await asyncio.gather(*map(self._exchange, due))
-        heard = {self._node.name_of(each): self._heard.get(each) for each in self._others()}
-        return {name: each for name, each in heard.items() if each is not None} | {
-            self._node.settings.node_name: self._own
-        }
+        heard = {self._node.name_of(each): self._heard[each] for each in self._others() if each in self._heard}
+        return heard | {self._node.settings.node_name: self._own}
 
     def unheard(self) -> list[str]:
         """Return the members that have not answered in this view."""
@@ -92,10 +89,8 @@ class MemberFacts:
             async with asyncio.timeout(ANSWER_S):
                 told = {"member": self._node.settings.node_id, "facts": own}
                 heard[member], sent[member] = await self._node.peers.call(member, _EXCHANGE, told), own
-        except (ApiError, TimeoutError) as error:
+        except ApiError, TimeoutError:
             sent.pop(member, None)
-            if isinstance(error, ApiError) and error.code == errors.UNKNOWN_METHOD:
-                heard[member], sent[member] = None, own
 
     async def _on_exchange(self, params: dict[str, Any]) -> Facts:
         member = params["member"]
@@ -156,7 +151,7 @@ class MemberFacts:
         return STAYS_OUT if self._node.stays_out else GOES_ON
 
     async def _part(self, answer: Mapping[str, dict[str, Any]], name: str) -> dict[str, Any]:
-        """Return a part of messaging's answer. Messaging on corosync, or of 0.5.0, needs a question for each."""
+        """Return a part of messaging's answer. Messaging on corosync needs a question for each."""
         return answer[name] if name in answer else await self._node.group.ask_messaging(name)
 
     def _risks(self, answer: Mapping[str, Any], watchdog: dict[str, Any]) -> list[Risk]:

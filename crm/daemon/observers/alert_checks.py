@@ -64,9 +64,8 @@ class AlertChecks:
                     if member == node.settings.node_id:
                         return await self._test_here({"alert": alert})
                     return list(await node.peers.call(member, _TEST, {"alert": alert}))
-            except (ApiError, TimeoutError) as error:
-                old = isinstance(error, ApiError) and error.code == errors.UNKNOWN_METHOD
-                missing[node.name_of(member)] = "it has an earlier version" if old else "it did not answer"
+            except ApiError, TimeoutError:
+                missing[node.name_of(member)] = "it did not answer"
                 return []
 
         answers = await asyncio.gather(*map(ask, sorted(members)))

@@ -3,7 +3,7 @@
 Theory of operation. If each member asked each other one, the work would grow with the square of their number. So only
 the DC *collects*: it asks all members, and merges their answers at once. The others *follow*: they ask the DC for a
 record that it has collected recently enough. One that gets no such record collects itself. That happens if the DC's
-disk fails, and with a DC of 0.5.0. A report always collects.
+disk fails. A report always collects.
 """
 
 import asyncio
@@ -128,10 +128,7 @@ class Exchange:
         try:
             async with asyncio.timeout(LIMIT_S):
                 return await self._host.ask(member, {"after": after, "known": known})
-        except ApiError as error:
-            # An earlier version has no record.
-            return {"texts": [], "next": ""} if error.code == errors.UNKNOWN_METHOD else None
-        except OSError:  # also a timeout
+        except ApiError, OSError:  # also a timeout
             return None
 
     async def _take(self, texts: list[str]) -> None:

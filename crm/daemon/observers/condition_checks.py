@@ -367,7 +367,7 @@ class ConditionChecks:
                 self._tasks.start(self._post(member, _POST, {"member": self._me, "rows": rows}))
 
     async def _post(self, member: int, method: str, params: dict[str, Any]) -> None:
-        with suppress(ApiError, TimeoutError):  # It has an earlier version, or gets the next post.
+        with suppress(ApiError, TimeoutError):  # It gets the next post.
             async with asyncio.timeout(PEER_LIMIT_S):
                 await self._node.peers.call(member, method, params)
 

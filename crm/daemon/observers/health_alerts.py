@@ -16,7 +16,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.linux import presence
 from agents.common.linux.durable import write_atomically
@@ -196,9 +195,9 @@ class HealthAlerts:
             return True
         for member in self._others():
             owed = self._owed(name)
-            if self._speaks() and await self._ask(member, _DELIVER, {"recipient": name}):
+            if self._speaks() and await self._node.peers.call(member, _DELIVER, {"recipient": name}):
                 await self._exchange()
-                if self._owed(name) != owed:  # A member with Vigil 0.4 does not know all incidents.
+                if self._owed(name) != owed:  # Otherwise this node would ask for the same message for ever.
                     return True
         return False
 
@@ -226,15 +225,6 @@ class HealthAlerts:
         view = self._node.controller.view
         return sorted(view.group - {self._node.settings.node_id}) if view else []
 
-    async def _ask(self, member: int, method: str, params: dict[str, Any]) -> Any:
-        """Return a member's answer; None if it has an earlier version."""
-        try:
-            return await self._node.peers.call(member, method, params)
-        except ApiError as error:
-            if error.code != errors.UNKNOWN_METHOD:
-                raise
-            return None
-
     async def _share_news(self) -> None:
         if self._shared != (self._node.controller.view, self._incidents.encode()):
             await self._exchange()
@@ -243,12 +233,14 @@ class HealthAlerts:
         """Merge the incidents of all members. Return the recipients to which one of them is delivering just now."""
         view, text = self._node.controller.view, self._incidents.encode()
         async with asyncio.timeout(PEER_LIMIT_S):
-            answers = await asyncio.gather(*(self._ask(each, _EXCHANGE, {"text": text}) for each in self._others()))
-        for answer in filter(None, answers):
+            answers = await asyncio.gather(
+                *(self._node.peers.call(each, _EXCHANGE, {"text": text}) for each in self._others())
+            )
+        for answer in answers:
             self._narrator.take(incidents.decode(answer["text"]))
         self._shared = view, text
         self._tasks.start(self._save())
-        return {name for answer in filter(None, answers) for name in answer["sending"]}
+        return {name for answer in answers for name in answer["sending"]}
 
     async def _on_exchange(self, params: dict[str, Any]) -> dict[str, Any]:
         self._narrator.take(incidents.decode(params["text"]))

@@ -214,8 +214,8 @@ class NodeHealth:
 
     async def _ask(self, member: int, suspects: list[tuple[Target, Users]]) -> None:
         asked_ms, questions = now_ms(), [[target.kind, users.all] for target, users in suspects]
-        places = [users.places for _, users in suspects]  # 0.5.0 takes no third part of a question.
-        # A member without an answer keeps its last proof, which grows old. One of 0.4.0 never has any.
+        places = [users.places for _, users in suspects]
+        # A member without an answer keeps its last proof, which grows old.
         with suppress(ApiError, TimeoutError):
             async with asyncio.timeout(ANSWER_S):
                 answers = await self._node.peers.call(member, _PROOFS, {"questions": questions, "places": places})
@@ -231,7 +231,7 @@ class NodeHealth:
         self._stir()
         proofs = [
             self._tracker.proof(kinds[kind], Users(tuple(users), (), tuple(places)), now) if kind in kinds else None
-            for (kind, users), places in zip(questions, params.get("places", [()] * len(questions)), strict=True)
+            for (kind, users), places in zip(questions, params["places"], strict=True)
         ]
         # The question comes just after this member's pulse, so a probe would otherwise wait for a whole further one.
         self._begin_probes(now, EAGER_MS // 2)

@@ -3,7 +3,7 @@
 Theory of operation. The last run only grows, so two members can exchange theirs at any time and keep the later one. A
 member does that with all others when it sees a new run, which prepares for a failover. It does so again before it
 starts a timer, which covers a move right after a run, and the time in which it was off. A clone has a timer of its own
-on each node, and is left out. A member with Vigil 0.5 does not answer, and keeps its own times.
+on each node, and is left out.
 """
 
 import asyncio
@@ -88,7 +88,7 @@ class TimerRuns:
         return False
 
     async def _ask(self, member: int, own: dict[str, int]) -> None:
-        with suppress(ApiError):  # It has an earlier version, or the view has changed.
+        with suppress(ApiError):  # The view has changed.
             await self._take(await self._node.peers.call(member, _EXCHANGE, {"runs": own}))
 
     async def _on_exchange(self, params: dict[str, Any]) -> dict[str, int]:

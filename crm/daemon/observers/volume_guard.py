@@ -4,7 +4,7 @@ Theory of operation. `agents.storage.drbd.lineage` has the rules. Before DRBD st
 judges both copies, and carries their fates out. A doubt becomes a constraint, so it survives every crash, and a DC of
 any version obeys it. The doubted node compares its copy as soon as the peer serves, and then deletes its constraint.
 
-A start that finds no peer stays unjudged, and the peer judges it at its own start. A peer of 0.5.0 does not. Then this
+A start that finds no peer stays unjudged, and the peer judges it at its own start. If the peer has not done so, this
 node doubts its copy as soon as it follows that peer.
 """
 
@@ -107,7 +107,7 @@ class VolumeGuard:
             await self._trust(volume, name)
 
     async def _look_at(self, peer: str, volume: str) -> Mapping[str, Any]:
-        """Return what the peer knows. Nothing if it is absent, is too old, or cannot read its disk.
+        """Return what the peer knows. Nothing if it is absent, or cannot read its disk.
 
         Raise ApiError if it does not answer, because it may have the newer copy.
         """
@@ -116,8 +116,6 @@ class VolumeGuard:
             try:
                 return await self._ask(peer, "look", volume)
             except ApiError as error:
-                if error.code == errors.UNKNOWN_METHOD:
-                    break
                 failures += error.code == errors.FAILED
                 if error.code not in (errors.FAILED, errors.UNAVAILABLE):  # Each new view ends the open questions.
                     raise

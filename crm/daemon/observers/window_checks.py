@@ -108,7 +108,7 @@ class WindowChecks:
         return {"changes": changes, "missing": missing}
 
     async def _ask(self, number: int) -> list[dict[str, Any]] | None:
-        """Return the changes on a member; None if it does not answer, as members of an older version."""
+        """Return the changes on a member; None if it does not answer."""
         try:
             async with asyncio.timeout(ASKED_LIMIT_S):
                 here = number == self._node.settings.node_id

@@ -131,6 +131,7 @@ class Machine:
             self._stream.send({"do": "over", "by": who, "open": sorted(self._open)})
         self._stream = stream
         _log.info("%s holds the connection%s", who, " again" if first.get("resume") else "")
+        # `looks`: 0.6.0 reads it, and checks no machine without it.
         stream.send({**self._knowledge(), "do": "taken", "fresh": not before, "looks": True})
         self._note_holder(who)
         self._connected.set()

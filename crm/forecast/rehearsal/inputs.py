@@ -81,8 +81,8 @@ def _losses(target: Target) -> tuple[str, ...]:
 
 
 def with_deadtime(target: Target, question: Question) -> Question:
-    """Return the question with the time in which this cluster notices a death. Earlier versions do not tell it."""
-    notice_ms = target.call("membership").get("deadtime_ms", question.times.notice_ms)
+    """Return the question with the time in which this cluster notices a death."""
+    notice_ms = target.call("membership")["deadtime_ms"]
     return replace(question, times=replace(question.times, notice_ms=notice_ms))
 
 

@@ -6,7 +6,7 @@ shows what an upgrade changes. A record names the file of its input. Each node n
 again. So the node and the time of the decision have to match, too.
 
 The DC does not carry out exactly what the engine has decided. It adds looks, which count as probes, and beside slow
-operations it uses only a part. So the record has the engine's own plan in `decided`. Versions before 0.5.0 lack that
+operations it uses only a part. So the record has the engine's own plan in `decided`. Records before 0.5.0 lack that
 field, and no version records a decision of which it uses nothing. If the DC's changes can explain what such a record
 lacks, the result is unknown.
 """

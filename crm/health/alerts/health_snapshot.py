@@ -86,8 +86,6 @@ class HealthSnapshot:
     """Whether a node is off or in standby."""
     some_leave: bool = False
     """Whether a node gives up its services for a standby or a shutdown."""
-    has_older: bool = False
-    """Whether a member has Vigil 0.4 or earlier."""
     silences: tuple[tuple[str, Silence], ...] = ()
     """The last silence that each member has met, with the subject of its check."""
 

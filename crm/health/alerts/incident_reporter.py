@@ -100,21 +100,21 @@ class IncidentReporter:
             incident = replace(incident, begin_ms=last.begin_ms)
         self._incidents.merge([incident])
 
-    # --- incidents of Vigil 0.4 --------------------------------------------------------------------------------------
+    # --- stored incidents of Vigil 0.4 -------------------------------------------------------------------------------
 
     def _without_older(self, picture: HealthSnapshot) -> list[Problem]:
         """Return the problems, with the identities of their incidents.
 
-        An incident of Vigil 0.4 has only a code and a subject. It stands for the problems that it has told, until no
-        older member can become the DC. Then each of them gets an incident of its own, without a message.
+        An incident that Vigil 0.4 has stored has only a code and a subject. It stands for the problems that it has
+        told, until the cluster can see its fault. Then each of them gets an incident of its own, without a message.
         """
         current, problems = self._incidents.current(), {each.identity: each for each in picture.problems}
         for key, old in current.items():
             if key != key.coarse or key in problems:
                 continue
             alike = [each for each in problems.values() if each.identity.coarse == key and each.identity not in current]
-            told = _told_by_older_member(old, alike)
-            if told and not picture.has_older and any(each.identity == key for each in picture.fates):
+            told = _named_in(old, alike)
+            if told and any(each.identity == key for each in picture.fates):
                 self._incidents.merge([old.superseded(self.timers.now_ms)])
                 self._incidents.merge([replace(self._new(each, old.begin_ms), to_close=old.to_close) for each in told])
                 continue
@@ -233,7 +233,7 @@ def _closing(incident: Incident, fate: Fate, took: str, *, partly: bool) -> str:
     return f"Resolved{f' only for {which}' if partly else ''} after {took}: {incident.opening}"
 
 
-def _told_by_older_member(incident: Incident, problems: Sequence[Problem]) -> Sequence[Problem]:
+def _named_in(incident: Incident, problems: Sequence[Problem]) -> Sequence[Problem]:
     """Return the problems that a stored sentence names. If the wording has changed, it may be any of them."""
 
     def plain(text: str) -> str:

@@ -27,14 +27,14 @@ MAX_IDS: Final = 1000
 
 _FIELDS: Final = (str, str, int, str, str, str, str, str, int, int, str, list, list, str, str, str, bool)
 _OLDER_FIELDS: Final = 13
-"""Vigil 0.4 reads only lines with so many fields. An incident that needs no others is still written in that way."""
+"""Stored lines may have only so many fields, and so may those that 0.6.0 sends."""
 
 
 @dataclass(frozen=True, slots=True)
 class Incident:
     """`number` counts the incidents of one key. An empty `opening` or `closing` is not sent.
 
-    `to_open`, `to_close`: the recipients that still lack each message. `by`: only Vigil 0.4 uses it.
+    `to_open`, `to_close`: the recipients that still lack each message. `by`: only in those that 0.4 has stored.
     """
 
     code: str
@@ -141,8 +141,7 @@ class Incidents:
 
     def encode(self) -> str:
         """Return one line of JSON for each incident. Equal lists have equal texts."""
-        rows = map(astuple, self._each())
-        return "".join(json.dumps(row if any(row[_OLDER_FIELDS:]) else row[:_OLDER_FIELDS]) + "\n" for row in rows)
+        return "".join(json.dumps(astuple(each)) + "\n" for each in self._each())
 
     def _each(self) -> list[Incident]:
         return [each for _, known in sorted(self._all.items()) for _, each in sorted(known.items())]

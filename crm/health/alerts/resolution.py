@@ -47,7 +47,7 @@ class Observer:
             return f"{removed} is no longer a node of the cluster"
         if told.row.evidence is Evidence.CLUSTER:
             return True
-        # An incident of Vigil 0.4 does not say which node had the fault.
+        # An incident that Vigil 0.4 has stored does not say which node had the fault.
         named = self._nodes & {told.node, told.subject, told.item}
         if not named <= self._online:
             return False
@@ -152,7 +152,7 @@ class Observer:
     def _of_watched(self, told: Identity) -> _Answer:
         if told.row.evidence is Evidence.RESOURCE:
             return True
-        # An incident of Vigil 0.4 does not say on which node it was probed.
+        # An incident that Vigil 0.4 has stored does not say on which node it was probed.
         probed = {each.name for each in self._state.nodes if not each.maintenance} & self._online
         is_seen = ({told.node} if told.node else self._members) <= probed and not self._has_failure(told)
         return self._without_checks() or is_seen

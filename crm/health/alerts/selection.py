@@ -7,7 +7,6 @@ from typing import Any, Final
 from lxml import etree
 
 from agents.runner.systemd.units import unit_name
-from crm.config import releases
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.resolution import Observer
 from crm.health.checks.silences import Silence
@@ -37,7 +36,6 @@ from crm.policy.model import ClusterState
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
 
-_WITH_IDENTITIES: Final = "0.5.0"
 _DELETED: Final = "removed from the configuration"
 _STATES: Final = {Health.GOOD: "up", Health.WARNING: "up", Health.DOWN: "down", Health.OFF: "off"}
 
@@ -68,7 +66,6 @@ def picture_of(
         fates=tuple(filter(None, map(Observer(state, status, about).fate, told))) if told else (),
         some_away=bool(away),
         some_leave=any(node.online and node.running and (node.standby or node.shutdown) for node in state.nodes),
-        has_older=any(releases.is_older(each, _WITH_IDENTITIES) for each in about.get("releases", {}).values()),
         silences=tuple(_silences(about)),
     )
 

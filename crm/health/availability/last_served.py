@@ -1,8 +1,8 @@
 """Sums up the availability record by node: when each primitive has last served there.
 
 Theory of operation. A piece that says "up" names the nodes in its text. The summary only keeps latest and earliest
-times, so the order and the repetition of pieces do not matter. Versions before 0.5.0 name no nodes. So "never" is only
-said of a service whose whole record names them.
+times, so the order and the repetition of pieces do not matter. Pieces from before 0.5.0 name no nodes. So "never" is
+only said of a service whose whole record names them.
 """
 
 from collections.abc import Collection, Iterable, Mapping

@@ -52,7 +52,7 @@ class Evidence(IntEnum):
     SEEN_UP = 5
     """Up on the member itself."""
     SUSPECTED_DOWN = 6
-    """Down from some moment of this time on: it was last known to work at the beginning. Vigil 0.5 skips the line."""
+    """Down from some moment of this time on: it was last known to work at the beginning."""
     SEEN_DOWN = 7
     """Down, and every node was present or known to be off. Or it ran, and did not answer the member."""
     DELETED = 8

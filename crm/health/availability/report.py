@@ -15,7 +15,6 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
 from agents.common.linux import presence
 from crm.admin.verbs import target as targets
 from crm.admin.verbs.overview.words import duration as crm_mon_duration
@@ -196,12 +195,7 @@ def outages_ms(target: Target, primitives: Collection[str], moments_ms: Sequence
 
 def _record(target: Target, **part: str) -> tuple[list[Piece], set[str], int]:
     """Return the cluster's record, the nodes that did not answer, and the cluster's time."""
-    try:
-        pages = [target.call("availability.record", **part)]
-    except ApiError as error:
-        if error.code != errors.UNKNOWN_METHOD:
-            raise
-        return [], set(), int(time.time() * 1000)
+    pages = [target.call("availability.record", **part)]
     while pages[-1]["next"]:
         pages.append(target.call("availability.record", after=pages[-1]["next"]))
     pieces = [piece for page in pages for text in page["texts"] for piece in record.decode(text)]

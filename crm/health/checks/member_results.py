@@ -50,7 +50,7 @@ class MemberResults:
 
     @property
     def members(self) -> Collection[str]:
-        """The members that make checks. Those of Vigil 0.3 do not."""
+        """The members that have posted their checks."""
         return self._rows.keys()
 
     def post(self, member: str, rows: Sequence[Row], now_ms: int) -> None:

@@ -260,7 +260,7 @@ def _differences(results: Mapping[str, Result]) -> Iterator[HostProblem]:
         yield HostProblem(Unmet.NODES_DIFFER, f"{name} differs: {values}", "make it equal on all nodes", item=name)
     files = {node: each.files for node, each in results.items()}
     told.update(path for node in files for path in node_comparison.absent_files(files, node))
-    # Members of 0.4.0 tell only the files that a unit names, and not since when they differ.
+    # `files` does not tell since when they differ. Only the checks that read settings know that.
     found = {path: (list[str](), False) for path, _ in node_comparison.differences(files)}
     scripts = {path for path in found if path.endswith(SCRIPTS)}  # With another one, a failover starts another release.
     able = {node: each for node, each in results.items() if each.settings_since_s is not None}

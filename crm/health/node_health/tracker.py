@@ -110,15 +110,14 @@ class Proof(NamedTuple):
     grades_ms: tuple[int, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the answer. 0.5.0 reads `well_ms`: the highest grade, or with `only_linked` the lowest."""
+        """Return the answer. 0.6.0 reads `well_ms`: the highest grade, or with `only_linked` the lowest."""
         only_linked = len(self.grades_ms) < len(Grade)
         well_ms = self.grades_ms[Grade.SOUND if only_linked else Grade.FULL]
         return {"age_ms": self.age_ms, "grades_ms": self.grades_ms, "well_ms": well_ms, "only_linked": only_linked}
 
     @classmethod
     def from_json(cls, answer: Mapping[str, Any]) -> Proof:
-        older = [answer["well_ms"]] * (1 if answer["only_linked"] else len(Grade))
-        return cls(answer["age_ms"], tuple(answer.get("grades_ms", older)))
+        return cls(answer["age_ms"], tuple(answer["grades_ms"]))
 
 
 class _Heard(NamedTuple):

@@ -26,7 +26,7 @@ def stranded(state: ClusterState) -> Iterator[Finding]:
 
 
 def wrong_devices(about: Mapping[str, Any]) -> Iterator[Finding]:
-    """Yield a notice for each device that is wrong about a living member. Earlier daemons report none."""
+    """Yield a notice for each device that is wrong about a living member."""
     for each in (about.get("fencing") or {}).get("wrong_devices") or ():
         device, node = each["device"], each["target"]
         text = f"{said_in_words(device, node, Said(each['said']))}, so this device cannot fence {node}."
@@ -40,7 +40,7 @@ def wrong_devices(about: Mapping[str, Any]) -> Iterator[Finding]:
 
 
 def due_ons(about: Mapping[str, Any]) -> Iterator[Finding]:
-    """Yield a notice for each node whose reboot has not got beyond the `off`. Earlier daemons report none."""
+    """Yield a notice for each node whose reboot has not got beyond the `off`."""
     for due in (about.get("fencing") or {}).get("on_due") or ():
         name = due["target"]
         if due["back"]:

@@ -116,7 +116,7 @@ def catch_up(target: Target, units: Collection[str], nodes: Iterable[str], max_a
         try:
             target.call("checks.refresh", node=node, resources="\n".join(units), max_age_ms=int(1000 * max_age_s))
         except ApiError as error:
-            # A member of 0.5.0 cannot do it, and a user may lack the right. Its last round then counts.
+            # A user may lack the right. The last round then counts.
             if error.code in (errors.TIMEOUT, errors.FAILED):
                 unknown.append(f"It is unknown what was written on {node} since its last check: {error.message}.")
     return unknown

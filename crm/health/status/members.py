@@ -34,28 +34,22 @@ _RISKS: Final = (
 def read(about: Mapping[str, Any]) -> list[Finding]:
     """Return the findings of all members. A fault that several of them see is one finding."""
     found: dict[Identity, Finding] = {}
-    for member, facts in sorted((about.get("member_facts") or _of_older_daemon(about)).items()):
+    for member, facts in sorted((about.get("member_facts") or _of_restricted(about)).items()):
         for each in (*_risks(member, facts), *_own(member, facts), *_about_others(facts)):
             if each.identity not in found or each.node == member:  # The node itself knows the most.
                 found[each.identity] = each
     return list(found.values())
 
 
-def _of_older_daemon(about: Mapping[str, Any]) -> dict[str, _Facts]:
-    """Return the facts of a daemon before 0.5.0. It knows only its own, and has only sentences for most."""
+def _of_restricted(about: Mapping[str, Any]) -> dict[str, _Facts]:
+    """Return the facts for a user who may not read everything. That user gets only this member's, as sentences."""
 
     def numbered(texts: list[str] | None) -> list[_Facts]:
         return [{"text": text, "condition": str(number), "nodes": []} for number, text in enumerate(texts or ())]
 
-    cib = about.get("cib") or {}
     facts = {
         "risks": numbered((about.get("quorum") or {}).get("risks")),
         "links": numbered(about.get("silent_links")),
-        "refused": dict(enumerate((about.get("controller") or {}).get("refused") or ())),
-        "reports": [
-            (severity, "", str(number), text) for number, (severity, text) in enumerate(cib.get("reports", ()))
-        ],
-        "kept_aside": cib.get("kept_aside", ()),
         **{name: about.get(name) or () for name in ("crashing", "dlm_awaits")},
     }
     return {str(about.get("node") or ""): facts}

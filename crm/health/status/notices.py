@@ -131,7 +131,7 @@ def _versions(controller: Mapping[str, Any], releases: Mapping[str, str]) -> lis
             )
         )
     elif len(set(releases.values())) > 1:
-        each = ", ".join(f"{name} has {release or 'an earlier one'}" for name, release in releases.items())
+        each = ", ".join(f"{name} has {release}" for name, release in releases.items())
         text = f"Mixed versions: an upgrade is under way ({each})."
         found.append(Finding(Code.MIXED_VERSIONS, Level.NOTICE, "", text, Step("Upgrade the other nodes soon.")))
     return found

@@ -27,7 +27,7 @@ DOING: Final = {
 def read(state: ClusterState, about: Mapping[str, Any]) -> Update | None:
     """Return the cluster's update. If its command has ended without a word, `problem` says so."""
     found = updates.read(state.cib)
-    heard = about.get("update_heartbeats")  # A file and a daemon of an earlier version have none.
+    heard = about.get("update_heartbeats")  # A file has none, and a restricted user gets none.
     if found is None or found.problem or heard is None:
         return found
     if state.now - heard.get(found.driver, 0) > SILENT_S:

@@ -173,7 +173,7 @@ def _since_success(events: Sequence[Fencing]) -> list[Fencing]:
 
 def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
     quorum = about.get("quorum") or {}
-    lacks = Shortfall(quorum.get("shortfall") or _shortfall_of_older_member(str(quorum.get("reason") or "")))
+    lacks = Shortfall(quorum.get("shortfall", Shortfall.OTHER))
     away = tuple(node.name for node in state.nodes if not node.online and not node.is_remote)
     if not away:
         return
@@ -203,16 +203,6 @@ def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
             away,
             typed_on=names,
         )
-
-
-def _shortfall_of_older_member(reason: str) -> Shortfall:
-    """Return what a view lacks, from the sentence of a member or daemon before 0.4.0."""
-    if "wait_for_all" in reason:
-        return Shortfall.UNSEEN_NODES
-    if "lost its network" in reason:
-        return Shortfall.NETWORK
-    votes = re.search(r"\b(\d+) of \d+ votes\b.*?\b(\d+) needed", reason)
-    return Shortfall.ONE_VOTE if votes and int(votes[2]) - int(votes[1]) == 1 else Shortfall.OTHER
 
 
 def _newest_state(about: Mapping[str, Any]) -> str:

@@ -135,7 +135,7 @@ class Copies:
         return records.NOT_RECORDED if self.agent in records.SILENT else None
 
     def drbd_state(self, node: Node) -> str:
-        """Return DRBD's own word about a running copy. Remote nodes and members of earlier versions have none."""
+        """Return DRBD's own word about a running copy. Remote nodes have none."""
         return node.attributes.get(f"{drbd_states.ATTRIBUTE}{self.name}", "") if node in self.running else ""
 
     def _by_drbd(self, node: Node) -> Reading:

@@ -5,7 +5,7 @@ the writes. Only then does the primary write on. DRBD's unfence handler deletes 
 then it is the only record of where the data are: the banned node's own disk still looks up to date.
 
 A *doubt* is such a constraint from Vigil itself, for a copy that may have gone back in time
-(`crm.daemon.observers.volume_guard`). Its id begins alike, so that a member of 0.5.0 respects it, too.
+(`crm.daemon.observers.volume_guard`). Its id begins alike, so that the same rules apply to it.
 """
 
 from dataclasses import dataclass

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Final
+from typing import Annotated
 
 import typer
 
@@ -11,11 +11,9 @@ from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 lazy from crm.admin.commands.findings import Accept, Unaccept
 lazy from crm.cib.records import acceptances
-lazy from crm.config import releases
 lazy from crm.health.finding import Finding
 lazy from crm.shell.changes import carry_out
 
-_SINCE: Final = "0.5.0"
 Words = Annotated[
     list[str] | None,
     typer.Argument(metavar="[FINDING...]", help="Its id. Or its code, resource, node or file, until only one fits."),
@@ -40,9 +38,6 @@ def accept(
         raise ShellError(f"{found.code} cannot be accepted, because the health must show it:  crm help {found.code}")
     until = carry_out(shell, Accept(found.id, lasting))
     shell.say(f"{found.id} is accepted {f'until {until}' if until else 'for good'}")
-    for node, release in shell.live.overview().get("last_releases", {}).items():
-        if releases.is_older(release, _SINCE):
-            shell.warn(f"{node} goes on reporting it until it has Vigil {_SINCE}")
 
 
 @app.command()

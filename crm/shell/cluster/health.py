@@ -19,7 +19,6 @@ from crm.health.status.read import read
 from crm.health.status.steps import CHECK_FENCING
 from crm.shell.cluster.level import program
 from crm.shell.shell import Shell
-from messaging.links.silent_links import silent_links
 
 _REST: Final = "nothing in the way"
 _FILES: Final = "files of this node"
@@ -33,8 +32,6 @@ _POINTS: Final = (
 def examine(shell: Shell) -> Verdict:
     """Return the verdict about the cluster and about this node."""
     about = shell.live.overview()
-    if "silent_links" not in about and about.get("view"):  # The daemon has an earlier version.
-        about["silent_links"] = silent_links(shell.live.call("messaging.query", name="links"))
     known: list[HostProblem] = []
     for node, rows in () if shell.host else about.get("conditions", {}).items():
         renewed = (Topic.FENCING, Topic.NODE) if node == about["node"] else (Topic.FENCING,)

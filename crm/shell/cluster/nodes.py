@@ -4,8 +4,6 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.nodes import check_left_nothing
 from crm.cib import connections
 from crm.shell.cluster.interruptions import advising
@@ -215,11 +213,7 @@ def _check_change(shell: Shell, **parameters: Any) -> None:
 
     Commands check this before they ask for a confirmation.
     """
-    try:
-        _change_nodes(shell, only_check=True, **parameters)
-    except ApiError as error:
-        if error.code != errors.BAD_REQUEST:  # An older daemon does not know the parameter, and checks later.
-            raise
+    _change_nodes(shell, only_check=True, **parameters)
 
 
 def _change_nodes(shell: Shell, **parameters: Any) -> dict[str, Any]:

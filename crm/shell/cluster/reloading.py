@@ -27,5 +27,5 @@ def reload(
         f"all nodes use them: a heartbeat every {timers['keepalive_ms']} ms, dead after {timers['deadtime_ms']} ms, "
         f"{len(links)} link{'' if len(links) == 1 else 's'}"
     )
-    if answer.get("changed") is False:  # An older daemon does not say it.
+    if not answer["changed"]:
         print("warning: this node's vigil.toml had no new timers, links or addresses", file=sys.stderr)

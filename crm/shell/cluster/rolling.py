@@ -20,7 +20,6 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any, Final
 
@@ -46,7 +45,7 @@ lazy from crm.health.row import InUpdate
 lazy from crm.health.status import updating
 lazy from crm.policy.values import truthy
 lazy from crm.shell import changes
-lazy from crm.shell.cluster import all_nodes, daemons, setup
+lazy from crm.shell.cluster import all_nodes, daemons
 lazy from crm.shell.cluster.all_nodes import Host
 lazy from crm.shell.status import show
 lazy from messaging.errors import SetupError
@@ -238,11 +237,6 @@ def read_progress(place: Path) -> Progress:
         raise ShellError(f"{place} cannot be read: {error}; remove it, and name the nodes that are left") from None
 
 
-def write_progress(place: Path, progress: Progress) -> None:
-    """Write the progress in the form of earlier versions, from which `--resume` continues too."""
-    setup.write_all([setup.File(place, json.dumps(asdict(progress)), 0o600)], force=True)
-
-
 class Worker:
     """Carries out the steps of an update on the live cluster. Each ShellError says in which state the node is.
 
@@ -343,7 +337,7 @@ class Worker:
         wait_idle(self._shell.live, self._timeout_s * 1000)  # A preference for the node applies only now.
 
     def adopt(self, node: str) -> None:
-        """Replace the standby of an earlier version's update, which ends when the daemons restart."""
+        """Replace the standby of an update from a stored progress file. That standby ends when the daemons restart."""
         target = self._shell.live.target
         if attributes.get(target, attributes.transient(node, "standby")) == "on":
             self._hold(node)

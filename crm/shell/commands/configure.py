@@ -21,7 +21,6 @@ from crm.admin.editing.configuration import Configuration, ConfigurationError, M
 from crm.admin.editing.grammar.lexer import XML, Statement, Word, given_word, rejoined
 from crm.admin.editing.grammar.statements import READERS
 from crm.admin.editing.group_members import change_group
-from crm.admin.editing.selection import select
 from crm.admin.verbs import secrets
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.secrecy import Secrets
@@ -191,9 +190,8 @@ def save(
     rest = words[1:] if as_xml else words
     if not rest:
         raise ShellError("there is no file to write to; expected save [xml] [ID...] FILE")
-    configuration = reading.current(shell)
-    name, objects = _file_and_objects(configuration, rest)
-    configuration = Configuration(configuration.root)
+    *objects, name = rest
+    configuration = Configuration(reading.current(shell).root)
     ownership.take(configuration.root, (ownership.Kind.UPDATE,))  # The file outlives a rolling update.
     text = _translate(lambda: configuration.text(objects, as_xml=as_xml))
     if name == "-":
@@ -206,18 +204,6 @@ def save(
     except OSError as error:
         raise ShellError(f"cannot write {path}: {error.strerror}") from None
     shell.say(f"configuration written to {path}")
-
-
-def _file_and_objects(configuration: Configuration, words: list[str]) -> tuple[str, list[str]]:
-    """Return the file and the ids of objects from the words of `save`. The file is the last word.
-
-    Earlier versions expected the file first. This still works if the first word is no object, and the last word is one.
-    """
-    if len(words) > 1 and words[0] != words[-1]:
-        last = select(configuration, words[-1:])
-        if last.objects and select(configuration, words[:1]).missing:
-            return words[0], words[1:]
-    return words[-1], words[:-1]
 
 
 @app.command()

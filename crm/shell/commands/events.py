@@ -177,7 +177,7 @@ def _parts(shell: Shell, name: str) -> list[str]:
 
 
 def _with_parts(shell: Shell, params: dict[str, Any], parts: list[str], answer: dict[str, Any]) -> dict[str, Any]:
-    """Add the records about each part to an answer. Separate queries also work with nodes of earlier versions."""
+    """Add the records about each part to an answer."""
     if not parts:
         return answer
     answers = [answer, *(shell.session.call("events.query", **{**params, "about": part}) for part in parts)]

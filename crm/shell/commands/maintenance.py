@@ -7,7 +7,6 @@ from typing import Annotated
 
 import typer
 
-from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.cluster import BeginMaintenance, EndMaintenance
 from crm.admin.verbs import lifecycle, maintenance_check, values
@@ -65,31 +64,28 @@ def check(
 def off(context: typer.Context, what: What = None, show_only: Preview = False) -> None:
     """Manage the cluster, resource or node again. Prints what the cluster is going to do."""
     shell = shell_of(context)
-    changes = tell_changes(shell, what)
+    tell_changes(shell, what)
     command = EndMaintenance(what)
     with shell.previewing(show_only):
         # All that has piled up happens now, so this command prints the full preview in any case.
         for line in () if shell.preview else preview.report(review(command, shell.session.target).after):
             shell.say(line)
-        if changes and not shell.preview:
-            maintenance_check.pass_on(shell.live, changes)
         carry_out(shell, command)
     shell.say(f"{what or 'the cluster'} is not in maintenance any more")
 
 
-def tell_changes(shell: Shell, what: str | None) -> list[tuple[str, str]]:
-    """Print which resources have changed on any node during maintenance. Return each with its node.
+def tell_changes(shell: Shell, what: str | None) -> None:
+    """Print which resources have changed on any node during maintenance.
 
     The cluster itself only notices these changes at the end of maintenance.
     """
     if not shell.session.live:
-        return []
+        return
     try:
         found = shell.live.call("maintenance.check")
     except ApiError as error:
-        if error.code != errors.UNKNOWN_METHOD:  # the daemon has an older version
-            shell.warn(f"warning: the resources were not checked: {error.message}")
-        return []
+        shell.warn(f"warning: the resources were not checked: {error.message}")
+        return
     for each in found["changes"]:
         if what is None or what in (each["node"], *_within(shell, each["resource"])):
             shell.warn(f"{each['text']}. The cluster will repair that.")
@@ -100,7 +96,6 @@ def tell_changes(shell: Shell, what: str | None) -> list[tuple[str, str]]:
             f"warning: not in the cluster, so not checked: {', '.join(absent)}. "
             f"A service that was started there by hand in the meantime would run twice."
         )
-    return [(each["resource"], each["node"]) for each in found["changes"]]
 
 
 def _within(shell: Shell, resource: str) -> list[str]:

@@ -113,17 +113,7 @@ def _status(cluster: Cluster, given: Given, timeout_s: float) -> int:
 
 def _ask(cluster: Cluster, node: str, timeout_s: float) -> str:
     """Return the state that a node's controller reports now. Raise ApiError."""
-    try:
-        return str(cluster.call("node.ping", node=node, timeout_ms=int(timeout_s * 1000))["state"])
-    except ApiError as error:
-        if error.code != errors.UNKNOWN_METHOD:
-            raise
-        # Until its restart after an upgrade, the daemon here can ask only itself and the DC.
-        answer = cluster.call("status")
-        state = {answer["dc"]: answer.get("dc_state"), answer["node"]: answer["controller"]["state"]}.get(node)
-        if state is None:
-            raise
-        return str(state)
+    return str(cluster.call("node.ping", node=node, timeout_ms=int(timeout_s * 1000))["state"])
 
 
 def _daemons(cluster: Cluster, given: Given) -> int:

@@ -10,7 +10,6 @@ from agents.providers.table import PROVIDERS
 from crm.admin.verbs import quorum
 from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.target import Target
-from crm.config.releases import too_old
 from crm.workflows.fencing.ways import CONTROLLERS, DISK, HYPERVISORS, RENTED, WATCHDOG, WAYS, NotPossible, Way
 
 EXCLUSIVE: Final = ("arbiter", "qdisk")
@@ -155,8 +154,7 @@ def look(target: Target, watchdogs: Mapping[str, str] | None = None) -> Site:
         except ApiError as error:
             if error.code == errors.PERMISSION_DENIED:
                 raise
-            old = error.code == errors.UNKNOWN_METHOD
-            problems.append(too_old(name) if old else f"{name}: {error.message}")
+            problems.append(f"{name}: {error.message}")
         else:
             machines[name] = Machine(**{each.name: found[each.name] for each in fields(Machine) if each.name in found})
     if problems:

@@ -10,14 +10,11 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.common.formats.step_values import known
-from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
 from agents.services.units.facts import CRON_PREFIX, CronFiles, Order, is_cron_unit
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import resource_in
 from crm.admin.verbs.target import Target
 from crm.cib.settings import Reader
-from crm.config.releases import too_old
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Action, Run, Work
 from crm.workflows.protect import nodes, resources
@@ -77,12 +74,7 @@ def added_to(work: Work, target: Target, configuration: Configuration, hosts: Su
 
 
 def _inspect(target: Target, node: str, unit: str, files: Sequence[str]) -> CronFiles:
-    try:
-        answer = nodes.call(target, "application.inspect", node, step="cron", units=unit, cron="\n".join(files))
-    except ApiError as error:
-        if error.code != errors.BAD_REQUEST:
-            raise
-        return CronFiles([too_old("it")])
+    answer = nodes.call(target, "application.inspect", node, step="cron", units=unit, cron="\n".join(files))
     found: CronFiles = known(CronFiles, answer)
     return found
 

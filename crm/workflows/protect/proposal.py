@@ -23,7 +23,6 @@ from agents.checks.check import Topic
 from agents.common import known_agents
 from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
-from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.known_agents import Kind
 from agents.common.secrecy import covered
@@ -401,14 +400,8 @@ def _followed(cib: _Element) -> list[str]:
 def _ask(
     target: Target, node: str, units: Sequence[str], followed: Sequence[str], foreign: Sequence[str] = ()
 ) -> dict[str, Belongings]:
-    lists = {"units": "\n".join(units), "followed": "\n".join(followed)}
-    discover = partial(nodes.call, target, "application.discover", node, step="discover", **lists)
-    try:
-        answer = discover(foreign="\n".join(foreign)) if foreign else discover()
-    except ApiError as error:
-        if error.code != errors.BAD_REQUEST:  # A member of 0.5.0 does not know the parameter.
-            raise
-        answer = discover()
+    lists = {"units": "\n".join(units), "followed": "\n".join(followed), "foreign": "\n".join(foreign)}
+    answer = nodes.call(target, "application.discover", node, step="discover", **lists)
     return {unit: Belongings.of(answer[unit]) for unit in units}
 
 

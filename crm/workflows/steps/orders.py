@@ -47,8 +47,6 @@ def address(given: str) -> str:
 
 def of_application(call: Call) -> Values:
     order = _with_units(lists(call, "units", "stop", "checks", "cron", beside=("ip",)))
-    if not order["cron"]:  # A member of 0.5.0 does not know it.
-        del order["cron"]
     return {**order, "ip": address(given) if (given := call.text("ip")) else ""}
 
 

@@ -13,7 +13,7 @@ primitive {id}-ip ocf:vigil:IPaddr params ip={ip} meta @retry@ op monitor interv
 colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
 order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start
 """
-# The address stops after a demotion. That ordering is optional, because Pacemaker and Vigil before 0.4.0 would block
+# The address stops after a demotion. That ordering is optional, because Pacemaker would block
 # the stop in every plan that has no demotion.
 _WITH_KEEPER: Final = """\
   op start timeout=60s op stop timeout=120s op promote timeout=300s op demote timeout=120s \\
@@ -62,8 +62,6 @@ clone {id}-delays {id}-delay meta promotable=false @retry@ [[clone-max={count}]]
 order {id}-repaired-first Optional: {id}-delays {id}-copies symmetrical=false"""
     + _ADDRESS,
 }
-UNTOLD: Final = {"redis": {"config": "/etc/redis/vigil.conf"}}
-"""What a member of an earlier version uses, and does not tell at the inspection."""
 STEPS: Final = {
     "postgresql": "Each server listens on all its addresses. Clients in the network of {ip} can log in by password.",
     "mariadb": "Each server gets the option file zz-vigil.cnf and two accounts, and listens on all its addresses.",

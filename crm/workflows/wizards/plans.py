@@ -17,7 +17,6 @@ from lxml.etree import _Element
 from agents.common import secrecy
 from agents.common.foreign_text import command_line
 from agents.common.formats import routing_attributes as routing
-from agents.common.ipc.errors import UNKNOWN_METHOD, ApiError
 from agents.databases.setup.job import Found, Room
 from agents.keeper import set_aside
 from agents.keeper.rules import Mode as Replication
@@ -35,7 +34,7 @@ from crm.forecast.review.lone_addresses import lone_addresses
 from crm.workflows.driver import driver
 from crm.workflows.driver.plan import Work
 from crm.workflows.wizards import actions, address_resources, routed
-from crm.workflows.wizards.databases import STEPS, UNKNOWN_CLIENTS, UNTOLD
+from crm.workflows.wizards.databases import STEPS, UNKNOWN_CLIENTS
 from crm.workflows.wizards.recipes import Recipe, WizardError
 
 CHOICES = {"replication": tuple(each.value for each in Replication), "mode": ("one", "all"), **routing.CHOICES}
@@ -85,7 +84,6 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
     if recipe.name != "redis" and (problems := list(_of_room(target, request, first))):
         raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
     shared = {
-        **UNTOLD.get(recipe.name, {}),
         **found[first].settings,
         "servers": " ".join((first, *others)),
         "primary": first,
@@ -240,12 +238,7 @@ def _of_servers(found: Mapping[str, Found], primary: str) -> Iterator[str]:
 
 def _of_room(target: Target, request: Mapping[str, str], first: str) -> Iterator[str]:
     """Yield the servers that have no room for a copy beside their own files."""
-    try:
-        rooms = {node: Room(**each) for node, each in target.call("database.room", **request).items()}
-    except ApiError as error:
-        if error.code != UNKNOWN_METHOD:
-            raise
-        return  # A daemon before 0.4.0 cannot tell.
+    rooms = {node: Room(**each) for node, each in target.call("database.room", **request).items()}
     needed = set_aside.with_reserve(rooms[first].size_bytes) if first in rooms else 0
     for node, each in rooms.items():
         if node != first and each.free_bytes < needed:

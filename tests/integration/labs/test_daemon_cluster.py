@@ -148,7 +148,7 @@ def test_a_resting_keeper_is_woken_by_reports_edits_and_a_lost_node(cluster: Clu
         cluster.call("n2", "attribute.update", name=name, value="1")
 
     serve(cluster)
-    wait_for(lambda: not view()["mixed"], "the release of n2 to be known")
+    assert view()["mixed"] is False, "a keeper of 0.6.0 would never rest"
     stamp = view()["stamp"]
     report("unrelated")
     report(f"{replication_lag.PREFIX}web")

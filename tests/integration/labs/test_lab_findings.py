@@ -5,7 +5,6 @@ import re
 
 import pytest
 from conftest import make_labs, web_service
-from test_earlier_version import start_earlier, stop, unpack
 from test_lab_health_alerts import Site
 
 from crm.shell.lab import cluster
@@ -101,30 +100,3 @@ def test_each_fault_of_one_node_is_shown_and_told_everywhere(pair, on_dc):
         pair.apply(node, code, repair=True)
     pair.agree_on()
     pair.wait(lambda: pair.told("resolved") == pair.told("problem") == ids, "not each repair is told once", 150)
-
-
-@pytest.mark.extended
-@pytest.mark.timeout(900)
-@pytest.mark.needs("commit:f46240c8")
-def test_an_upgrade_with_an_open_incident_repeats_no_message(pair):
-    unpack(pair, "f46240c8")
-    stop(pair)
-    running = {node: start_earlier(pair, node) for node in pair.lab.nodes}
-    pair.wait_formed()
-    pair.apply(dc := pair.dc(), "cib-kept-aside")
-    pair.wait(lambda: pair.told("problem"), "0.4.0 tells nothing", 150)
-    for node in (far := pair.other(dc), dc):
-        pair.crm(node, "cluster", "stop")
-        running[node].wait(timeout=60)
-        pair.ask("start-vigild", node=node)
-        pair.wait_formed()
-        pair.wait_idle(node)
-    first = pair.agree_on("cib-kept-aside")
-    stored = pair.lab.state_dir(dc) / "incidents.jsonl"
-    pair.wait(lambda: f'"{dc}", "", "/' in stored.read_text(), "the incident does not get its identity", 150)
-    pair.apply(far, "cib-kept-aside")
-    (second,) = pair.agree_on("cib-kept-aside", "cib-kept-aside") - first
-    pair.wait(lambda: second in pair.told("problem"), "the second fault is hidden", 150)
-    assert (pair.told("problem"), pair.told("resolved")) == ([second, "older"], [])
-    pair.apply(dc, "cib-kept-aside", repair=True)
-    pair.wait(lambda: pair.told("resolved") == [*first], "the first fault is not resolved", 150)

@@ -6,6 +6,7 @@ Lab machines have no sshd. Their `ssh` runs the command on the calling node, wit
 import json
 import subprocess
 from collections.abc import Iterator
+from dataclasses import asdict
 from typing import Any
 
 import pytest
@@ -103,7 +104,8 @@ def test_a_standby_that_an_administrator_sets_meanwhile_stays(made: LabCluster) 
 @pytest.mark.extended
 def test_an_update_of_an_earlier_version_is_continued(made: LabCluster) -> None:
     place = made.lab.state_dir("n1") / rolling.PROGRESS
-    rolling.write_progress(place, Progress(("n2",), "true", step=Step.RUN))
+    place.parent.mkdir(exist_ok=True)
+    place.write_text(json.dumps(asdict(Progress(("n2",), "true", step=Step.RUN))))
     made.crm("n1", "--wait", "node", "standby", "n2", "reboot")
     resumed = update(made, "n1", "--resume")
     assert "all done: n2" in resumed.stdout, resumed.stderr

@@ -38,8 +38,7 @@ def survey(target: Target, document: _Element, *, trust_monitors: bool = False) 
     """
     answer = target.call("fencing.devices")
     registered = Registered()
-    if "registered" in answer:  # A daemon of an older version does not have this answer.
-        registered.take(answer["registered"])
+    registered.take(answer["registered"])
     configuration = registered.beside(read_configuration(document, {}, int(time.time())), {})
     membership = target.call("membership")
     members = {str(member["name"]) for member in membership["members"]}
@@ -67,7 +66,7 @@ def _tests(target: Target, trust_monitors: bool) -> Mapping[str, Mapping[str, st
             "devices"
         ]
     except ApiError as error:
-        if error.code not in (errors.PERMISSION_DENIED, errors.UNKNOWN_METHOD):
+        if error.code != errors.PERMISSION_DENIED:
             raise
         return {}
     return {name: results for name, results in found.items() if results}

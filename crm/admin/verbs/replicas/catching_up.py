@@ -163,8 +163,7 @@ def _measure(target: Target, wanted: Iterable[Copies]) -> bool:
     places = [(data.meter_on(node), node) for data in wanted for node in (*data.primaries, *data.standbys)]
     meters = [(meter.history_name or meter.id, node.name) for meter, node in places if meter is not None]
     for resource, node in meters:
-        # A remote node or a member of an earlier version cannot do it, so its last monitor counts. A monitor that
-        # fails is in the CIB.
+        # A remote node cannot do it, so its last monitor counts. A monitor that fails is in the CIB.
         with suppress(ApiError):
             target.call("replication.measure", resource=resource, node=node)
     return bool(meters)

@@ -24,7 +24,7 @@ from agents.common.formats.replication_record import (
 )
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from crm.admin.verbs import unmanaged, version_gate
+from crm.admin.verbs import unmanaged
 from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.catching_up import Tell
@@ -32,8 +32,6 @@ from crm.admin.verbs.resources import find, find_node, state_in, state_of
 from crm.admin.verbs.target import Target, read
 from crm.cib import xml
 from crm.cib.settings import Reader
-from crm.config import releases
-from crm.policy.hosts import Hosts
 from crm.policy.model import INFINITY, ClusterState, Node
 from crm.policy.reasons.facts import last_words
 from crm.policy.replicas import copies, keepers, lifetime, records
@@ -80,7 +78,7 @@ def one(state: ClusterState, resource: str) -> Copies:
 
 
 def sights(target: Target, data: Copies) -> dict[str, ReplicaStatus]:
-    """Return what the running copies tell. Members of an earlier version tell nothing."""
+    """Return what the running copies tell."""
     name = replica_status.ATTRIBUTE.format(data.name)
     values = target.call("attribute.query", name=name, lifetime="reboot", held=True)["values"]
     found = {node.name: replica_status.parse(values.get(node.name, {}).get(name, "")) for node in data.running}
@@ -266,17 +264,10 @@ def check_copy(data: Copies, node: str) -> str:
     return found.name
 
 
-def check_copy_order(target: Target, data: Copies, node: str) -> str:
-    """Do the same as `check_copy`, and also raise VerbError if the keeper on that node does not know the order."""
-    node = check_copy(data, node)
-    version_gate.require(target, releases.COPY, data.name, [node])
-    return node
-
-
 def copy_anew(target: Target, resource: str, node: str, tell: Tell | None = None) -> None:
     """Have a standby copied again, and return when that has begun. Raise VerbError if it does not."""
     data = one(state_of(target), resource)
-    node, name = check_copy_order(target, data, node), COPY_ANEW.format(data.name)
+    node, name = check_copy(data, node), COPY_ANEW.format(data.name)
 
     def waiting() -> str:
         values = target.call("attribute.query", node=node, name=name, lifetime="reboot", held=True)["values"]
@@ -325,9 +316,6 @@ def check_restore(target: Target, resource: str, node: str) -> str:
         raise _not_so(f"{found.name} is not online. To see why:  crm why {found.name}")
     if reason := unmanaged.reason(read(target), data.clone.id, found.name):
         raise _not_so(f"{reason}: the cluster does not start it")
-    # An older keeper on another node would let its own copy be promoted.
-    online = (each.name for each in data.state.nodes if each.online and not each.standby)
-    version_gate.require(target, releases.RESTORE, data.name, Hosts(data.state.cib).of(data.name, online))
     return found.name
 
 

@@ -85,7 +85,7 @@ class Applier:
 
     def _apply(self, document: etree._Element, update: Update) -> bool:
         if isinstance(update, Probe):
-            for part in update.spelled_out:  # So the document equals that of an older member.
+            for part in update.spelled_out:  # A probe is only a short form of these updates.
                 self._apply(document, part)
             return True
         if isinstance(update, ForgetResource):

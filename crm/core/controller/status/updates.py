@@ -171,8 +171,6 @@ def encode(update: Update) -> list[Any]:
     fields: list[Any] = [getattr(update, name) for name in update.__slots__]
     if isinstance(update, Operation):
         fields[2] = encode_resource(update.resource)
-    if isinstance(update, NodeState) and update.remote is None:
-        del fields[6:]  # an older member does not know them
     return [_NAMES[type(update)], *fields]
 
 

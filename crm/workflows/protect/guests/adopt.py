@@ -74,7 +74,7 @@ class Takeover:
         taking = partial(Action, f"Take {name} over from libvirt on {node}.", partial(change, "take"), owners=owners)
         if not found.starts_at_boot:
             return taking("")
-        if found.running:  # Members of 0.3.0 know only this step, and it enables only a running machine.
+        if found.running:  # This step enables only a running machine.
             return taking(partial(change, "give"))
         if any(each.running for each in self.taken.values()):
             return taking(f"{node} does not get {name} back, because the machine could then run twice.")

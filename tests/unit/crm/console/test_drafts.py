@@ -6,7 +6,6 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.cib import xml
 from crm.console.drafts import Draft, changed, examine
 from crm.console.pages.configuration import draft_of
-from crm.console.pages.parameters import changes
 from crm.console.pages.what_if import worsened
 from crm.forecast.rehearsal import assumed
 from crm.forecast.rehearsal.fault_simulation import Times
@@ -30,40 +29,10 @@ def cib() -> etree._Element:
     return found
 
 
-def parameters(root: etree._Element) -> dict[str, str]:
-    return {pair.get("name", ""): pair.get("value", "") for pair in root.iterfind(".//instance_attributes/nvpair")}
-
-
-def test_a_form_changes_only_the_edited_fields() -> None:
-    form = {
-        "resource": "db",
-        "p.state": "/run/b",
-        "was.state": "/run/a",
-        "p.password": "",
-        "was.password": "",
-        "p.delay": "5",
-        "was.delay": "5",
-    }
-    assert changes(form) == (("state", "/run/b"),)
-    draft = draft_of(form, SESSION)
-    then = changed(DocumentTarget(cib()), cib(), draft).root
-    assert parameters(then) == {"state": "/run/b", "password": "old"}
-
-
-def test_an_empty_field_returns_to_the_default() -> None:
-    draft = draft_of({"resource": "db", "p.state": "", "was.state": "/run/a"}, SESSION)
-    assert parameters(changed(DocumentTarget(cib()), cib(), draft).root) == {"password": "old"}
-
-
 def test_a_changed_password_is_shown_as_a_change_without_its_value() -> None:
-    draft = Draft(resource="db", parameters=(("password", "much newer"),))
+    draft = Draft('primitive db ocf:vigil:Dummy params state=/run/a password="much newer" op monitor interval=10s')
     found = examine(DocumentTarget(cib()), cib(), draft)
     assert found.lines == ("+password of db gets a new value, which stays hidden",)
-
-
-def test_a_resubmitted_form_gives_the_same_changes() -> None:
-    """The form on the plan page has no earlier values, so every field in it is a change."""
-    assert changes({"resource": "db", "p.state": ""}) == (("state", ""),)
 
 
 def rehearsed(root: etree._Element) -> Rehearsal:

@@ -65,8 +65,8 @@ def test_random_values_survive_the_way_through_a_page(seed: int) -> None:
 
 
 def test_only_the_session_that_typed_a_secret_opens_it() -> None:
-    kept = sealed(Draft(resource="db", parameters=(("password", "SECRET"),)), Cover(), SESSION)
-    assert opened(kept, SESSION)[0].parameters == (("password", "SECRET"),)
+    kept = sealed(Draft("primitive db Dummy params password=SECRET"), Cover(), SESSION)
+    assert opened(kept, SESSION)[0].text.endswith("password=SECRET")
     for text, session in ((kept, "another"), (kept[:-8], SESSION), ("no base64!", SESSION), ("", SESSION)):
         with pytest.raises(ApiError, match="earlier login"):
             opened(text, session)

@@ -7,13 +7,12 @@ from pathlib import Path
 import pytest
 from lxml.etree import _Element
 
-from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode
+from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.edited_text import EditConflictError, seen_in
 from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs.documents import DocumentTarget
 from crm.cib import xml
 from crm.console.drafts import Draft, changed
-from crm.console.pages.configuration import draft_of
 from crm.shell import main
 
 WEB = "primitive web ocf:site:Web params port=80\n"
@@ -69,11 +68,6 @@ def test_two_changes_of_one_secret_are_a_conflict(typed: str) -> None:
         result(theirs, draft)
     assert "rotated" not in repr(vars(raised.value))
     assert result(theirs, replace(draft, seen=raised.value.seen)) == result(START, draft)
-
-
-def test_a_new_resource_replaces_none() -> None:
-    with pytest.raises(ConfigurationError, match="primitive db exists already"):
-        result(START, draft_of({"id": "db", "agent": "ocf:site:Web"}, "session"))
 
 
 @pytest.mark.parametrize("objects", [[], ["db", "web"]])

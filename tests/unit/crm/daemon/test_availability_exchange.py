@@ -28,7 +28,6 @@ class Member:
         self.files, self.served = AvailabilityFiles(folder / str(number)), LastServed()
         self.exchange = Exchange(self, self.files, self.served)
         self.asked: list[int] = []
-        self.is_older = False
         self.error = ""
         self.files.offer([Piece(f"r{number}", DAY_MS, 4 * DAY_MS, Evidence.SEEN_UP, last_served.on([f"n{number}"]))])
 
@@ -41,8 +40,6 @@ class Member:
         await asyncio.sleep(0)
         if other.error:
             raise ApiError(other.error, "no answer")
-        if other.is_older:
-            return await other.exchange.page(params["after"], params["known"])
         return await other.exchange.answer(params)
 
     async def save(self) -> None:
@@ -89,12 +86,6 @@ def test_the_dc_collects_again_for_a_new_member(members: dict[int, Member]) -> N
     members[SIZE] = late
     assert follow(members[2]) == [True]
     assert f"r{SIZE}" in members[2].services()
-
-
-def test_a_member_collects_by_itself_under_an_older_dc(members: dict[int, Member]) -> None:
-    members[DC].is_older = True
-    assert follow(members[2]) == [True]
-    assert members[2].services() >= {f"r{number}" for number in members[2].others()}
 
 
 @pytest.mark.parametrize("broken", [DC, 3])

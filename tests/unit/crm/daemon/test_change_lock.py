@@ -67,7 +67,3 @@ def test_only_a_leader_that_is_gone_has_ended_its_change(code: str, allowed: boo
                 assert await cluster.admitted(3, 2) == [allowed]
 
     asyncio.run(run())
-
-
-def test_a_leader_of_an_older_version_has_no_token() -> None:
-    asyncio.run(ChangeLock().admit(None, Cluster().ask))

@@ -297,10 +297,9 @@ def test_a_member_drops_the_request_of_a_tool_that_has_given_up(monkeypatch: pyt
     ("ending", "expected"),
     [
         ({"do": "over", "by": "n2", "open": ["a", "b"]}, {"c": ExecStatus.CANCELLED, "d": ExecStatus.DONE}),
-        ({"do": "over", "by": "n2"}, {}),
         ({"do": "left"}, {"b": ExecStatus.DONE, "d": ExecStatus.DONE}),
     ],
-    ids=["taken over", "taken over from an older version", "stopped"],
+    ids=["taken over", "stopped"],
 )
 def test_orders_that_no_member_would_report_end_with_the_connection(
     ending: dict[str, Any], expected: dict[str, ExecStatus]

@@ -151,13 +151,6 @@ def test_a_wrong_call_runs_nothing(monkeypatch, method, params):
     assert asyncio.run(story()).code == errors.BAD_REQUEST and not members.begun
 
 
-def test_the_question_of_an_earlier_release_names_no_step(monkeypatch):
-    members = Members(monkeypatch)
-    members.may_end.set()
-    asyncio.run(members.questions[2]["folders.inspect"]({"paths": ["/srv"]}))
-    assert members.begun == [("agents.storage.mirror.inventory", "inspect", {"paths": ["/srv"]})]
-
-
 def test_new_rows_are_all_that_the_daemon_and_the_preview_need(monkeypatch):
     async def story():
         await members.begin("jail.prepare", node="n2", jails="www")

@@ -10,7 +10,6 @@ from test_replication import progress
 
 from agents.common.formats import replication_record
 from agents.common.formats.replica_status import ReplicaStatus, checksum
-from agents.common.version import VERSION
 from agents.keeper import rules
 from agents.keeper.facts import Notes, Report
 from crm.admin.commands.costs import Client, Kind, Stance
@@ -49,7 +48,7 @@ def test_the_table_has_lags_reasons_and_differences():
     assert (row.receive_lag, row.replay_lag, row.problem) == (None, 8000, "no pg_hba.conf entry")
 
 
-def test_members_of_an_earlier_version_have_a_row_without_numbers():
+def test_copies_that_tell_nothing_have_a_row_without_numbers():
     assert [(row.role, row.timeline) for row in databases.rows(data(), {})] == [("primary", None), ("standby", None)]
 
 
@@ -64,19 +63,6 @@ def test_what_is_refused():
     ):
         with pytest.raises(VerbError, match=text):
             wrong()
-
-
-@pytest.mark.parametrize("older", ["n1", "n2"])
-def test_a_restore_is_refused_beside_an_older_keeper(older, monkeypatch):
-    paper = database()
-    paper.load("rsc_defaults target-role=Stopped")
-    keepers, call = {older: "0.2.0"}, paper.call
-    status = {"releases": {"n1": VERSION, "n2": VERSION}, "older_keepers": {"data": keepers}}
-    monkeypatch.setattr(paper, "call", lambda method, **given: status if method == "status" else call(method, **given))
-    with pytest.raises(VerbError, match=f"crm database restore needs .* keeper of data on {older} .*renew-keepers"):
-        databases.check_restore(paper, "data", "n2")
-    keepers[older] = "0.3.0"
-    assert databases.check_restore(paper, "data", "n2") == "n2"
 
 
 def test_a_restart_waits_until_the_primary_has_seen_the_settings(monkeypatch):

@@ -13,6 +13,7 @@ from crm.health.status.model import REPAIR_FENCING, WAITS
 from crm.health.status.waiting import Waiting, read
 from crm.policy import inject
 from crm.policy.state import unpack
+from messaging.types import Shortfall
 
 DEVICE = '<primitive id="power" class="stonith" type="fence_vigil_lab"><instance_attributes id="p"><nvpair id="p-h" name="pcmk_host_list" value="{0}"/></instance_attributes></primitive>'
 
@@ -75,8 +76,8 @@ def test_fencing_that_is_under_way_needs_no_operator() -> None:
 
 
 def test_quorum_after_a_cold_start_names_unblock() -> None:
-    reason = {"reason": "1 of 2 votes; wait_for_all: 1 not seen since this start"}
-    (wait,) = waits(lost("a b", quorate=False), quorate=False, quorum=reason)
+    quorum = {"shortfall": Shortfall.UNSEEN_NODES}
+    (wait,) = waits(lost("a b", quorate=False), quorate=False, quorum=quorum)
     assert (wait.command, wait.condition) == ("crm cluster quorum unblock", "only if you have made sure that b is off")
 
 
@@ -85,7 +86,7 @@ def test_quorum_after_a_cold_start_names_unblock() -> None:
     [([], "; the newest state is here"), (["b"], "; b may have newer data, so better start it first")],
 )
 def test_quorum_after_a_cold_start_names_the_node_with_the_newest_state(newer: list[str], ending: str) -> None:
-    quorum = {"reason": "wait_for_all: 1 not seen since this start", "last_quorum": {"may_be_newer": newer}}
+    quorum = {"shortfall": Shortfall.UNSEEN_NODES, "last_quorum": {"may_be_newer": newer}}
     (wait,) = waits(lost("a b", quorate=False), quorate=False, quorum=quorum)
     assert wait.condition == f"only if you have made sure that b is off{ending}"
 
@@ -111,7 +112,7 @@ def test_why_names_one_command_once_although_several_nodes_wait_for_it() -> None
 
 
 def test_why_names_unblock_where_quorum_waits_for_a_node_that_never_came() -> None:
-    about = {"quorum": {"reason": "1 of 2 votes; wait_for_all: 1 not seen since this start"}}
+    about = {"quorum": {"shortfall": Shortfall.UNSEEN_NODES}}
     text = "\n".join(answer(lost("a b", quorate=False), NOW, "web", None, about).lines())
     assert "crm cluster quorum unblock     (only if you have made sure that b is off)" in text
 
@@ -133,12 +134,12 @@ def test_repairing_the_fence_device_is_proposed_before_manual_confirmation() -> 
 
 def test_a_node_that_is_off_is_switched_on_before_anything_is_typed() -> None:
     cib = lost("a b", quorate=False)
-    (wait,) = waits(cib, quorate=False, quorum={"reason": "1 of 2 votes"})
+    (wait,) = waits(cib, quorate=False, quorum={"shortfall": Shortfall.OTHER})
     assert (
         notices.hint_of(wait)
         == "If b is off, switch it on; if it does not join within a minute, type there:  crm cluster start"
     )
     assert A_QUORUM in answer(cib, NOW, "web").lines()
     inject.node_fail(cib, "a")
-    (wait,) = waits(cib, quorate=False, quorum={"reason": "1 of 3 votes; 2 needed"})
+    (wait,) = waits(cib, quorate=False, quorum={"shortfall": Shortfall.ONE_VOTE})
     assert wait.condition.startswith("if a and b are off, switch one of them on, which is enough; if it does not join")

@@ -84,9 +84,7 @@ def upgraded(opening):
 
 def test_an_upgrade_repeats_no_message_and_tells_what_was_hidden():
     dc = upgraded("n2 lacks it (checked 4 min ago).")
-    before = dc.incidents.encode()
-    assert dc.tells(replace(having(ON_N2), has_older=True), 100) == []
-    assert dc.incidents.encode() == before and len(json.loads(before)) == 13, "an older member must read it"
+    assert dc.tells(having(ON_N2), 100) == []
     assert dc.tells(having(ON_N2, ON_N3), 100) == [ON_N3.cause]
     assert dc.tells(having(ON_N3), 6) == [f"Resolved after 3 min: {ON_N2.cause}"]
 

@@ -157,12 +157,11 @@ def test_a_fault_of_another_disk_withholds_no_proof_from_a_member_that_names_its
 @pytest.mark.parametrize(
     ("grades_ms", "well_ms", "only_linked"), [((9,), 9, True), ((9, 7), 9, True), ((9, 7, 5), 5, False)]
 )
-def test_a_proof_claims_no_more_to_or_from_a_member_of_the_last_release(grades_ms, well_ms, only_linked):
+def test_a_proof_has_the_fields_that_0_6_0_reads(grades_ms, well_ms, only_linked):
     answer = Proof(1, grades_ms).to_json()
     assert Proof.from_json(answer) == Proof(1, grades_ms)
     del answer["grades_ms"]
     assert answer == {"age_ms": 1, "well_ms": well_ms, "only_linked": only_linked}
-    assert Proof.from_json(answer).grades_ms == (well_ms,) * (1 if only_linked else 3)
 
 
 def test_a_short_loss_of_the_carrier_does_not_make_a_long_silence_certain():

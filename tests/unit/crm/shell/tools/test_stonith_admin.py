@@ -14,6 +14,7 @@ from crm.shell.tools import exits, stonith_admin
 
 SCHEMA = Path("/usr/share/pacemaker/api/api-result-2.25.rng")
 ENTRY = {"action": "reboot", "reason": "it is lost", "device": "power", "text": "", "began": 90, "origin": "n1"}
+NO_TIMES = {"delay_ms": 0, "tolerance_ms": 0}
 HISTORY = [
     {**ENTRY, "target": "n2", "outcome": "done", "ended": 100, "by": "n3", "client": "n1"},
     {**ENTRY, "target": "n2", "outcome": "failed", "ended": 200, "text": 'no "route"'},
@@ -62,14 +63,14 @@ def xml_of(text: str) -> etree._Element:
 @pytest.mark.parametrize(
     ("words", "method", "params"),
     [
-        ("-F n2", "node.fence", {"node": "n2", "action": "off"}),
-        ("-B n2 -t 9 -y -1", "node.fence", {"node": "n2", "action": "reboot", "delay_ms": -1000}),
+        ("-F n2", "node.fence", {**NO_TIMES, "node": "n2", "action": "off"}),
+        ("-B n2 -t 9 -y -1", "node.fence", {**NO_TIMES, "node": "n2", "action": "reboot", "delay_ms": -1000}),
         (
             "-U n2 --tolerance 5",
             "node.fence",
-            {"node": "n2", "action": "on", "tolerance_ms": 5000},
+            {**NO_TIMES, "node": "n2", "action": "on", "tolerance_ms": 5000},
         ),
-        ("-F n2 --tolerance 2min", "node.fence", {"node": "n2", "action": "off", "tolerance_ms": 120_000}),
+        ("-F n2 --tolerance 2min", "node.fence", {**NO_TIMES, "node": "n2", "action": "off", "tolerance_ms": 120_000}),
         ("-C n2", "node.confirm_fenced", {"node": "n2"}),
         (
             "-R d -a fence_x -o a=b=c",
