@@ -1,7 +1,7 @@
 """Writes libraries.lock from pyproject.toml and constraints.txt:  python install/portable/lock.py
 
 The file has the SHA-256 of each wheel that the self-contained packages take, for both architectures. Run the
-script with the packages' version of Python, because that chooses among the lines of constraints.txt.
+script with the packages' version of Python, because what a library needs can depend on the Python that runs pip.
 """
 
 import json
