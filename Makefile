@@ -1,14 +1,11 @@
 # `make help` lists the targets that people type: those with `##` in their rule.
-# The first choice is the version that the packages bring. Its real path is needed, because other users run it in the labs.
-# The second is the distribution's Python, which is optimized. Without that, everything takes a third longer.
-PYTHON ?= $(shell python3.15 -c 'import ensurepip, os, sys; print(os.path.realpath(sys.executable))' 2>/dev/null || echo $(OTHER_PYTHON))
-OTHER_PYTHON = $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
+# PYTHON names the Python for a new .venv. Without it, install/venv takes python3.15, or else fetches it.
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist test-systems deb clean
+.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist test-systems deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -16,7 +13,7 @@ help: ## this list
 	@awk -F ':.*## ' '/^[a-z][^:=]*:.*## / { n = split($$1, names, " "); for (i = 1; i <= n; i++) printf "  make %-19s %s\n", names[i], $$2 }' Makefile
 
 $(STAMP): constraints.txt pyproject.toml
-	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
+	@install/venv $(VENV) $(PYTHON)
 	@echo "Installing Vigil and what it needs into $(VENV) ..."
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt -e '.[dev]'
 	@$(BIN)/python -m crm.shell.forkserver.build
@@ -42,7 +39,7 @@ test-changed: setup ## the whole suites of the folders that differ from BASE=COM
 	done; exit $$failed
 
 test-all: ## all tests; run them before a release
-	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13 test-dist test-systems; do \
+	@failed=0; for step in test test-ci test-extended test-debian-13 test-dist test-systems; do \
 		.ci/timed $(MAKE) --no-print-directory --keep-going $$step || failed=1; \
 	done; exit $$failed
 
@@ -108,15 +105,9 @@ test-storage: setup ## DRBD, NFS and shared disks in emulated machines
 power-cut: ## the scenario of test-storage that .ci/run has
 	@$(MAKE) --no-print-directory test-storage PART=--part=ci
 
-test-newest: setup ## the quick tests on the newest Python, from another build than Debian's
-	.ci/newest-python
-
 test-debian-13: setup ## the packages, the takeover, crmsh and pcs on Debian 13, and the RPMs
 	.ci/debian-13
 	$(PYTEST) -q tests/debian_13
-
-test-oldest: setup ## an installation with the lower bounds of pyproject.toml
-	.ci/oldest-libraries
 
 MINUTES ?= 10
 SEED ?= 1000001
@@ -148,8 +139,8 @@ half-dead: setup ## the gaps when the primary loses its cable or its disk
 mariadb-gaps: setup ## MariaDB's gaps beside PostgreSQL's
 	$(WITH_LABS) benchmarks/mariadb_gaps.py $(OPTIONS)
 
-$(PATRONI):
-	$(PYTHON) -m venv $(VENV)/patroni
+$(PATRONI): | setup
+	$(BIN)/python -m venv $(VENV)/patroni
 	$(VENV)/patroni/bin/pip install --quiet 'patroni[etcd3,psycopg2-binary]==4.1.6'
 
 site: setup ## the manual as HTML, in build/site
@@ -174,7 +165,7 @@ install: ## as root: build the package for this system, leave it in dist/, and i
 	@install/this-system
 
 dist: ## the self-contained packages; ARCH=amd64 and FORMATS=deb choose among them
-	PYTHON=$(PYTHON) install/dist
+	install/dist
 
 test-dist: setup ## the self-contained packages on Debian 11, 12 and 13, and under QEMU
 	for release in 11 12 13; do .ci/debian-root $$release || exit; done
@@ -183,7 +174,9 @@ test-dist: setup ## the self-contained packages on Debian 11, 12 and 13, and und
 test-systems: setup ## the tutorial on nodes like Ubuntu's, and on nodes like RHEL's with SELinux
 	ARCH=amd64 FORMATS="deb rpm" $(PYTEST) -q --suite systems tests/portable
 
-deb: setup ## the packages for the Python of this system
+deb: ## the packages for the Python of this system, which must be 3.15 or newer
+	@install/system-python > /dev/null
+	@$(MAKE) --no-print-directory setup
 	install/deb/build
 	install/deb/build-pacemaker
 

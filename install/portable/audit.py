@@ -1,7 +1,5 @@
 """Fails if a program in a folder needs more than an old Linux has:  audit.py FOLDER x86_64|aarch64"""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

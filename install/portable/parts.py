@@ -4,8 +4,6 @@ It fails if constraints.txt does not pin a library, or if a library names no lic
 CROSS_COMPILE has the prefix of the gcc that has built the tree.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

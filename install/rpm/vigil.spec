@@ -1,7 +1,7 @@
 # `make dist` packs its self-contained tree with this file, and names that folder in the macro `staged`.
 #
 # For the system's Python, in a checkout after `make setup`:  rpmbuild -bb --define "checkout $PWD" install/rpm/vigil.spec
-# Where /usr/bin/python3 is older than 3.11, as on RHEL 9, put PACKAGE_PYTHON=/usr/bin/python3.11 before the command.
+# Where /usr/bin/python3 is older than 3.15, put PACKAGE_PYTHON=/usr/bin/python3.15 before the command.
 %global interpreter %(readlink -f "${PACKAGE_PYTHON:-/usr/bin/python3}")
 %global pacemaker_version %(%{checkout}/install/pacemaker/version)
 # install/stage has finished the files, and they may be for another processor. rpmbuild must not change them.

@@ -47,7 +47,7 @@ def is_packaged() -> bool:
 def check(installation: Installation) -> None:
     """Raise InstallationError if the units could not run this installation."""
     remedy = (
-        "install it below /opt, with a Python of the system:  python3 -m venv /opt/vigil,  "
+        "install it below /opt, with a Python of the system:  python3.15 -m venv /opt/vigil,  "
         "or  PIPX_HOME=/opt/pipx pipx install ..."
     )
     if installation.bin == layout.PROGRAMS or not (installation.bin / DAEMON.name).exists():
