@@ -54,7 +54,7 @@ def build(image: Path) -> None:
         shutil.copy(PROJECT / name, source / name, follow_symlinks=False)
     with ThreadPoolExecutor() as beside:
         system = beside.submit(unpacked, "debian")
-        call(source / "install/deb/build", BUILD_PYTHON=sys.executable, SITE="no")
+        call(source / "install/dist", ARCH="amd64", FORMATS="deb", QUICK="1", SITE="no")
     (package,) = source.glob("dist/vigil_*.deb")
     call(SCRIPTS / "disk", system.result(), package, unfinished)
     unfinished.rename(image)
@@ -70,5 +70,5 @@ def pack_changes(image: Path, folder: Path) -> Path:
             (folder / "files" / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(new, folder / "files" / name)
     (folder / "files").mkdir(exist_ok=True)
-    call("/usr/bin/python3", "-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash", folder / "files")
+    call(sys.executable, "-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash", folder / "files")
     return Path(shutil.make_archive(str(folder / "changes"), "tar", folder / "files"))
