@@ -138,8 +138,8 @@ class Node:
                 "dc": "n1",
                 "quorum": {"quorate": True, "reason": "1 of 1 votes"},
                 "nodes": nodes,
-                "releases": {"n1": "0.4.0"},
-                "last_releases": {"n2": "0.3.0"},
+                "releases": {"n1": "0.7.0"},
+                "last_releases": {"n2": "0.6.0"},
             }
 
         async def wait(call: Call) -> Any:

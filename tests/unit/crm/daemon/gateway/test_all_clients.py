@@ -39,6 +39,7 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.target import Cluster
 from crm.api.server import Call
 from crm.cib import xml
+from crm.config import releases
 from crm.console import drafts
 from crm.console.commands import understand, understood
 from crm.console.html import Html
@@ -472,7 +473,10 @@ def test_each_check_of_an_edit_has_an_example() -> None:
         for each in EDITS
     ],
 )
-def test_all_clients_find_the_problem_of_an_edit(site: Site, check: str) -> None:
+def test_all_clients_find_the_problem_of_an_edit(site: Site, check: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The real table of releases may be empty, so this pretends that a form of a value is new.
+    monkeypatch.setattr(releases, "SINCE", {"a scoped address": "0.7.0"})
+    monkeypatch.setattr(releases, "NEW_VALUES", {"ocf:vigil:Notify address": ("%", "a scoped address")})
     kind, words, tool = EDITS[check]
     site.begin("edited")
     untouched = site.effect()
@@ -485,6 +489,8 @@ def test_all_clients_find_the_problem_of_an_edit(site: Site, check: str) -> None
     shared = Shared(command, words, tool, replacing(found.after))
     left_out = {*(() if tool else (Client.TOOL, Client.TOOL_IN_SCRIPT)), *(() if button else (Client.CONSOLE,))}
     if kind is Kind.INVALID:  # The network API leaves this to the daemon, whose stand-in checks nothing.
+        left_out.add(Client.CAREFUL_API)
+    if check == "versions":  # The gateway is another process, which has the real table.
         left_out.add(Client.CAREFUL_API)
     for client in (*(each for each in Client if each not in left_out), FORM):
         site.begin("edited")
