@@ -5,7 +5,6 @@ The command-line tools cannot replace a value only if it is unchanged, and each 
 
 import json
 import math
-import re
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property, lru_cache
@@ -56,14 +55,9 @@ class Outpaced(Replaying):
 class Unsaved(NotNow):
     """A change is in effect, but some members cannot save it. `details`: those of `errors.UNSAVED`."""
 
-    def __init__(self, message: str, details: Mapping[str, Any] | None = None) -> None:
+    def __init__(self, message: str, details: Mapping[str, Any]) -> None:
         super().__init__(message)
-        self.details = details or _details_of_older_daemon(message)
-
-
-def _details_of_older_daemon(message: str) -> dict[str, Any]:
-    """Read the sentence of a daemon before 0.4.0. Each of its words may be a member: too many only refuse a record."""
-    return {"members": re.findall(r"[\w.-]*\w", message), "quorum_lost": "has lost its quorum" in message}
+        self.details = details
 
 
 class View(NamedTuple):
@@ -72,7 +66,6 @@ class View(NamedTuple):
     `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
     `maintenance`: the cluster leaves the database alone on this node. `void`: the CIB has no record, or one from before
     the resource was removed. `values`: the transient attributes of each node that have the resource in their name.
-    `mixed`: a member may run a release before 0.6.0.
     """
 
     nodes: tuple[str, ...]
@@ -86,14 +79,13 @@ class View(NamedTuple):
     maintenance: bool = False
     void: bool = False
     values: Mapping[str, Mapping[str, str]] = {}
-    mixed: bool = True
 
 
 class Cluster:
     """Each method can raise NotNow.
 
     `stamp` is the same for two views that differ in nothing that a keeper acts on. It is empty if the daemon has not
-    answered, or is too old to tell of changes.
+    answered.
     """
 
     def __init__(self, given: CommonParameters, client: Client | None = None, clock: Clock | None = None) -> None:
@@ -110,7 +102,7 @@ class Cluster:
 
     def view(self) -> View:
         self.stamp = ""
-        answer, self._known_hosts = self._everything(), None
+        answer, self._known_hosts = self._call("keeper.view", resource=self._given.instance), None
         membership, values, version = answer["membership"], answer["values"], answer["version"]
         text = _value_in(answer["xml"], self._set, self._property)
         name = replication_record.TAKE_OVER.format(self._given.instance)
@@ -124,8 +116,8 @@ class Cluster:
         view = View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
         void = stored is None or replication_record.VOID in text.split()
         maintenance = self._is_in_maintenance(version)
-        self.stamp = answer.get("stamp", "")
-        return view._replace(maintenance=maintenance, void=void, values=values, mixed=answer.get("mixed", True))
+        self.stamp = answer["stamp"]
+        return view._replace(maintenance=maintenance, void=void, values=values)
 
     def await_change(self) -> Question:
         """Return a request that ends as soon as the last view is outdated, or the daemon has ended."""
@@ -147,29 +139,10 @@ class Cluster:
         self.usable_addresses()
         return before != self.cut_addresses()
 
-    def _everything(self) -> Any:
-        """Return the answer to `keeper.view`."""
-        try:
-            with privileged():
-                return self._client.call("keeper.view", resource=self._given.instance)
-        except ApiError as error:
-            if error.code != errors.UNKNOWN_METHOD:
-                raise NotNow(error.message) from None
-        # The daemon is older than 0.5.0. The reports come before the CIB, so that none is newer than an intact one.
-        membership, attributes = self._call("membership"), self._call("attribute.query", lifetime="reboot", held=True)
-        return {"membership": membership, **attributes, **self._call("cib.query", scope="crm_config")}
-
     def _is_in_maintenance(self, version: str) -> bool:
         occasion = version.rpartition(".")[0], self._clock.steady_s() // RULES_S
         if occasion != self._maintenance[0]:
-            try:
-                with privileged():
-                    holds = self._client.call("maintenance.holds", resource=self._given.instance)["holds"]
-            except ApiError as error:
-                if error.code != errors.UNKNOWN_METHOD:
-                    raise NotNow(error.message) from None
-                holds = False  # The daemon is still that of 0.3.0, whose keepers never paused.
-            self._maintenance = occasion, holds
+            self._maintenance = occasion, self._call("maintenance.holds", resource=self._given.instance)["holds"]
         return self._maintenance[1]
 
     def addresses(self) -> dict[str, str]:

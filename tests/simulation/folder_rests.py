@@ -111,10 +111,6 @@ class SleepyWorld(World):
     stamp = property(lambda self: self.answer("keeper.view", {})["stamp"])
     has_uploads = property(lambda self: self.now_s < self.uploads_until_s)
 
-    def answer(self, method, given):
-        found = super().answer(method, given)
-        return found | {"mixed": False} if method == "keeper.view" else found
-
     def disturb(self):
         lives = [each.life for each in self.nodes.values()]
         if not self.is_whole() or self.has_uploads or max(self.cuts.values(), default=0) > self.now_s:

@@ -80,7 +80,7 @@ class Members(Cluster):
             self.set(view, each.format(name), printable(public.get(each, "")))
 
     def examine(self, scope: Scope, units: Sequence[str], node: str) -> Report | None:
-        """Let a node check its stopped copy. Return None if it cannot, as with version 0.3.0. This is thread-safe."""
+        """Let a node check its stopped copy. Return None if it cannot. This is thread-safe."""
         paths = "\n".join(map(escape_path, scope.roots))
         lists = {"paths": paths, "exclude": "\n".join(scope.excluded), "units": "\n".join(units)}
         with suppress(ApiError), closing(Client(timeout_s=ANSWER_S)) as client:

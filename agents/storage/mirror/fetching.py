@@ -29,7 +29,7 @@ _CAUSE: Final = re.compile(r": ([^:]+) \(\d+\)$")
 class Fetcher:
     """`wishes`: names to ask for again. `cramped`: the disk is full. `flaw`: something has arrived imperfectly.
 
-    `modern`: the source is later than version 0.3.0. `since`: the spare has all changes before that time.
+    `since`: the spare has all changes before that time.
     """
 
     def __init__(
@@ -40,11 +40,10 @@ class Fetcher:
         failures: Failures,
         check_unused: Callable[[], None],
         *,
-        modern: bool,
         since: float,
     ) -> None:
         self._copy, self._link, self._placer, self._failures = copy, link, placer, failures
-        self._check_unused, self._modern, self._since = check_unused, modern, since
+        self._check_unused, self._since = check_unused, since
         self.wishes: set[str] = set()
         self.spoilt: set[str] = set()
         """The names that were written during their transfer."""
@@ -57,7 +56,7 @@ class Fetcher:
         `may_move` says whether a present file may give up its name. The other end has to agree, too.
         """
         wanted = [each for each in entries if self._needs_transfer(each)]
-        if pairs := self._pairs(wanted, may_move) if self._modern else {}:
+        if pairs := self._pairs(wanted, may_move):
             self._fetch_all(each for each in wanted if each.kind == tree.FOLDER)
             moved = self._move(pairs, {each.name: each for each in wanted})
             wanted = [each for each in wanted if each.kind != tree.FOLDER and each.name not in moved]
@@ -129,13 +128,13 @@ class Fetcher:
             if batch[1:] and sum(each.room for each in batch) > SMALL_BYTES:
                 self._fetch_fitting(batch[: len(batch) // 2], shelf)
                 self._fetch_fitting(batch[len(batch) // 2 :], shelf)
-            elif batch[0].room > SMALL_BYTES and self._modern:
+            elif batch[0].room > SMALL_BYTES:
                 self._fail(batch[0].name, f"there is no room for its {batch[0].room / 1e6:.0f} MB")
             else:
                 self.cramped = error
 
     def _transfer(self, batch: list[Entry], staged: str) -> None:
-        began, filled = self._copy.clock.steady_s(), self._modern and sparse_files.is_sparse(batch[0])
+        began, filled = self._copy.clock.steady_s(), sparse_files.is_sparse(batch[0])
         if filled:
             self._link.send(fetch=[], sparse=batch[0].name)
             if cause := sparse_files.receive(self._link, batch[0], staged):

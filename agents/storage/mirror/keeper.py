@@ -116,18 +116,17 @@ class Keeper(Loop):
         has_work = self._giver or self._taker or copy.mass_deletions or machine.service.has_reload_due
         # Without its watches, the journal does not show that a root has become a link.
         is_unsound = copy.problem or copy.unmounted or copy.journal.blind or self._deposed
-        if sight is None or sight.chosen or has_work or is_unsound or not (role := self._quiet_role(sight)):
+        if sight is None or sight.chosen or has_work or is_unsound or (role := self._quiet_role(sight)) is None:
             return None
         return role, copy.notes, copy.evidence, copy.front, copy.placing, machine.aside, machine.service.failure
 
     def _quiet_role(self, sight: Sight) -> object:
         source, spare = self._source, self._spare
         if source and sight.record and self._end is None:
-            return self._fit(sight, sight.record), [source.standing(node).restless for node in source.members]
+            return self._fit(sight, sight.record)
         if not spare or spare.as_of is None or spare.error or self._meter.is_awaited:
             return None
-        # Before a planned move, an earlier release waits for a measurement that it cannot ask for.
-        if sight.view.mixed or not sight.reports.get(spare.source, Report()).sending:
+        if not sight.reports.get(spare.source, Report()).sending:
             return None
         return self._meter.lags_s(spare), spare.lacking, spare.withheld_roots, spare.flaw
 
@@ -367,16 +366,14 @@ class Keeper(Loop):
 
     def _await_files(self, deadline: float) -> None:
         """Wait for the last transfer, from the source or from other spares. The cluster has planned before it."""
-        patience = (began := self._clock.steady_s()) + PATIENCE_S
+        patience = self._clock.steady_s() + PATIENCE_S
         while self._clock.steady_s() < patience:
             sight, taking = self._look(), False
             if not sight.chosen and rules.givers(self._me, sight.record, sight.reports):
                 self._follow("")
                 self._exchange(sight)
                 taking = bool(self._taker and self._taker.gets_on)
-            unheard = not sight.chosen and rules.unheard(
-                self._me, sight.record, sight.reports, self._clock.steady_s() - began
-            )
+            unheard = not sight.chosen and rules.unheard(self._me, sight.record, sight.reports)
             if not taking and not unheard and self._condition(sight) is Condition.ENTITLED:
                 return
             if taking or any(each.health == Health.CHECKING for each in self._weighed(sight).values()):
@@ -511,8 +508,6 @@ class Keeper(Loop):
             return f"cannot keep track of its files: {copy.problem}"
         if copy.journal.blind:
             return f"finds some changes only late: {copy.journal.blind}"
-        if source and (name := max((source.standing(node).restless for node in source.members), default="")):
-            return f"cannot send {name}, because it is rewritten all the time"
         if self._spare and (lacking := self._spare.lacking):
             return f"cannot copy {failed_files.with_causes(lacking)}"
         if source and source.links:

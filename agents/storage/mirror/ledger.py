@@ -31,7 +31,7 @@ def _opened(path: Path | str) -> sqlite3.Connection:
     except sqlite3.Error:
         database.close()
         raise
-    with suppress(sqlite3.OperationalError):  # A full disk must not hide a ledger of version 0.3.0.
+    with suppress(sqlite3.OperationalError):  # A full disk must not hide a ledger that was stored without it.
         database.execute("create index if not exists alike on files (size, mtime)")
     return database
 

@@ -258,7 +258,7 @@ class _Exchange:
 
     def _fetch(self, entries: Sequence[Entry], placer: Placer, gone: Sequence[str]) -> None:
         failures = failed_files.Failures()
-        fetcher = Fetcher(self._copy, self._link, placer, failures, self._check, modern=True, since=0)
+        fetcher = Fetcher(self._copy, self._link, placer, failures, self._check, since=0)
         fetcher.fetch(entries, may_move=set(gone).__contains__)
         if fetcher.cramped:
             raise fetcher.cramped

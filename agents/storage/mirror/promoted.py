@@ -20,6 +20,6 @@ def list_roots(rsctmp: Path) -> list[str]:
     """Return the folders of all promoted instances. `rsctmp`: the folder of the agents' files."""
     found: list[str] = []
     for mark in rsctmp.glob("Folders-*.promoted"):
-        with suppress(FileNotFoundError):  # A keeper of 0.5.0 does not write it.
+        with suppress(FileNotFoundError):  # The instance may have stopped meanwhile.
             found += json.loads(mark.with_suffix(f".{ROOTS}").read_bytes())
     return found

@@ -37,7 +37,7 @@ MANY: Final = 10
 LEFT_S: Final = 10.0
 """A running keeper enters each change into its ledger within this time. So a crash leaves no longer series out."""
 REPORT_S: Final = 2.0
-"""A keeper of version 0.4.0 gets this time to renew its report."""
+"""A spare with at most this lag undoes all edits at once. The source relies on that for the same time."""
 WRITEBACK_S: Final = 300.0
 """Linux begins to write changed content to the disk after 30 s. A busy disk needs longer."""
 SLACK_S: Final = 2.0
@@ -190,7 +190,7 @@ class Evidence(NamedTuple):
 class Report(NamedTuple):
     """What a node tells the others. `health` is empty while its instance is stopped.
 
-    Version 0.3.0 sends and reads only the first four fields.
+    It travels as a list, so the order of the fields never changes.
     """
 
     informed: bool = False
@@ -215,10 +215,10 @@ class Report(NamedTuple):
     digest: str = ""
     """It is equal for equal work, as when one package was installed on both nodes."""
     front: Sequence[int] = ()
-    """The moment of the latest change that a spare has. Version 0.4.0 names none, and gives no files."""
+    """The moment of the latest change that a spare has."""
     complete: Sequence[int] = ()
-    final: bool | None = None
-    """It has seen that no source runs, and has placed all that it had received. Version 0.4.0 does not tell."""
+    final: bool = False
+    """It has seen that no source runs, and has placed all that it had received."""
 
     @property
     def runs(self) -> bool:
@@ -461,7 +461,7 @@ def are_followers(spares: Mapping[str, Progress], reports: Mapping[str, Report])
     return all(follows(reports.get(node), spare) for node, spare in spares.items())
 
 
-def unheard(me: str, record: ReplicationRecord | None, reports: Mapping[str, Report], waited_s: float) -> list[str]:
+def unheard(me: str, record: ReplicationRecord | None, reports: Mapping[str, Report]) -> list[str]:
     """Return the spares whose reports may be older than their last files. A promotion waits for them.
 
     No report travels between the death of a node and the new membership, and the promotion can follow that at once.
@@ -470,7 +470,7 @@ def unheard(me: str, record: ReplicationRecord | None, reports: Mapping[str, Rep
     if record is None or me == record.primary or source.sending or _has_ended_with(source, reports[me]):
         return []
     others = ((node, each) for node, each in reports.items() if node not in (me, record.primary) and each.runs)
-    return sorted(node for node, each in others if (waited_s < REPORT_S if each.final is None else not each.final))
+    return sorted(node for node, each in others if not each.final)
 
 
 def _has_ended_with(source: Report | None, spare: Report) -> bool:
@@ -503,7 +503,7 @@ def _has_more(source: Report, spare: Report) -> bool:
     """Return whether the last source has changes that a spare in the record lacks."""
     if source.work in (Work.STRAY, Work.SERVED):
         return True
-    # A shaken source of version 0.3.0 names no lost files, and leaves the service to each spare.
+    # A node that has not begun its term can be shaken without lost files. It leaves the service to each spare.
     usable = source.health in _WHOLE or (source.health == Health.SHAKEN and source.lost)
     if not usable or _reaches_floor(spare, source):
         return False

@@ -10,7 +10,7 @@ A connection is a series of rounds:
     source   the names that are gone, the tick that the spare has reached, and what it is still owed
 
 If the spare calls itself idle and nothing has changed, the source answers its wishes with `again`: the end of the last
-round still holds. Releases before 0.6.0 neither say nor read that. The period stays, because it measures the lag.
+round still holds. The period stays, because it measures the lag.
 
 A file that is being written waits for a later round. A name is deleted or replaced only after its content has arrived
 under its new name.
@@ -48,16 +48,16 @@ _WISHED: Final = 0
 class Standing:
     """What a spare has confirmed. It has all files that were closed before `as_of`.
 
-    `heard`: when it has last got on. `restless`: a file that changes during each transfer. `lacking`: the files that
-    it was known to lack while the service ran. A planned move has asked about them. `owed`: the names that were
-    put off or have failed, each with the time of its oldest change that has not arrived.
+    `heard`: when it has last got on. `lacking`: the files that it was known to lack while the service ran. A planned
+    move has asked about them. `owed`: the names that were put off or have failed, each with the time of its oldest
+    change that has not arrived.
     """
 
     def __init__(self, now: float) -> None:
         self.as_of = self.heard = now
         self.tick: int | None = None
         self.link: Link | None = None
-        self.busy, self.restless = False, ""
+        self.busy = False
         self.lacking: frozenset[str] = frozenset()
         self.owed: Mapping[str, float] = {}
 
@@ -113,15 +113,14 @@ class Source:
             if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
                 raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
             with self.copy.journal.feed() as feed:
-                _Session(self, link, feed, standing, modern="level" in hello).run()
+                _Session(self, link, feed, standing).run()
         except BROKEN as error:
             standing.busy = False
             link.send(refused=f"on the primary: {error}")
 
 
 class _Session:
-    def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing, *, modern: bool) -> None:
-        self._modern = modern
+    def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing) -> None:
         self._source, self._link, self._feed, self._standing = source, link, feed, standing
         self._copy, self._journal, self._scope = source.copy, source.copy.journal, source.copy.scope
         self._term = source.copy.term
@@ -149,10 +148,10 @@ class _Session:
         request = self._link.receive()
         while True:
             asked = self._await_news(request["wishes"])
-            as_of, tick = (request.get("idle") and self._repeat(asked)) or self._round(asked)
+            as_of, tick = (request["idle"] and self._repeat(asked)) or self._round(asked)
             request = self._link.receive()
             standing.busy = False
-            lacking = frozenset(request.get("lacking", ()))
+            lacking = frozenset(request["lacking"])
             if not self._source.final:
                 standing.lacking = lacking
             if request["reached"] and tick is not None and lacking <= standing.lacking:
@@ -203,8 +202,6 @@ class _Session:
         held = renames.with_folders(renames.former_names(origins, {*failed, *stuck})) & self._deferred.keys()
         causes = dict.fromkeys(stuck, "it is rewritten all the time")
         causes |= {name: "its former content has not arrived under its new name" for name in held if found[name]}
-        if not self._modern:  # Version 0.3.0 cannot tell that it lacks a file.
-            self._standing.restless, causes, held = min(stuck, default=""), {}, set()
         tick = min([tick, *(each.tick - 1 for name, each in owed if name not in causes and name not in held)])
         links = self._source.links
         unknown = self._feed.gap or links or (self._catching_up and (self._listing is not None or tick < _WISHED))
@@ -267,8 +264,7 @@ class _Session:
         self._standing.busy = bool(offered or page)
         moved = [name for name in offered if self._changes[name].moves_folder]
         links = external_links.targets(self._scope, (*offered.values(), *page.get("page", ())))
-        # Version 0.3.0 needs `unpacked`.
-        self._tell(entries=list(offered.values()), moved=moved, unpacked=False, outward=links, **page)
+        self._tell(entries=list(offered.values()), moved=moved, outward=links, **page)
         return offered
 
     def _answer(self, offered: Mapping[str, Entry]) -> list[str]:
@@ -282,7 +278,7 @@ class _Session:
                 case {"fetch": names} if names:
                     self._transfer([offered[name] for name in names])
                 case last:
-                    return list(last.get("failed", ()))
+                    return list(last["failed"])
 
     def _sums(self, pairs: Mapping[str, str], offered: Mapping[str, Entry]) -> dict[str, str]:
         """Return the digests of the files that the spare may take from their old names."""

@@ -181,9 +181,6 @@ class _Session:
         self._reached = self._complete = False
         self._listing: Iterator[Entry] = iter(())
         self._next: Entry | None = None
-        self._modern = "level" in hello
-        self._links: set[str] = set()
-        """The roots that have become links on the source."""
         self._outward: dict[str, str] = {}
         self._kept: set[str] | None = None
         self._cramped: trash.NoRoom | None = None
@@ -212,7 +209,6 @@ class _Session:
         entries = self._take(offer, placer, min(since, spare.owed_since))
         self._link.send(fetch=[], failed=list(spare.failures.files))
         end = self._link.receive()
-        self._links = set(end.get("links", self._links))
         self._delete(self._checked(end["gone"]), end, placer, since)
         deleted = (name for name in end["gone"] if name not in spare.withheld)
         self._copy.note_deleted(dict.fromkeys(deleted, (*self._position, offer["tick"])))
@@ -222,7 +218,7 @@ class _Session:
         self._note_unsent(offer, end)
         if "stores" in end:
             self._copy.note(stores=list(filter(self._scope.has, end["stores"])))
-        spare.owed_since = began + end["waited_s"] - end["owed_s"] if end.get("owed_s") else math.inf
+        spare.owed_since = began + end["waited_s"] - end["owed_s"] if end["owed_s"] else math.inf
         return end
 
     def _take(self, offer: dict[str, Any], placer: Placer, since: float) -> list[Entry]:
@@ -232,12 +228,8 @@ class _Session:
             self._compare(offer)
         self._wishes.update(name for top in self._checked(offer["moved"]) for _, name in tree.paths(self._scope, top))
         self._wishes.difference_update(each.name for each in entries)
-        for root in (each for each in entries if each.name in self._scope.roots):  # Version 0.3.0 offers such a link.
-            (self._links.add if root.kind == tree.LINK else self._links.discard)(root.name)
-        fetcher = Fetcher(
-            self._copy, self._link, placer, spare.failures, spare.check_unused, modern=self._modern, since=since
-        )
-        fetcher.fetch([each for each in entries if each.name not in self._links])
+        fetcher = Fetcher(self._copy, self._link, placer, spare.failures, spare.check_unused, since=since)
+        fetcher.fetch(entries)
         self._wishes |= fetcher.wishes
         spare.flaw = fetcher.flaw or spare.flaw
         if fetcher.cramped:
@@ -251,20 +243,20 @@ class _Session:
     def _note_unsent(self, offer: dict[str, Any], end: dict[str, Any]) -> None:
         answered = {*end["gone"], *(each[0] for each in offer["entries"])}
         links = {name: target for name, target in self._outward.items() if name not in answered}
-        links |= offer.get("outward", {})
+        links |= offer["outward"]
         self._outward = external_links.unmatched({name: target for name, target in links.items() if tree.look(name)})
         self._spare.unsent = {
             **{
                 name: f"it leads to {target.rstrip('/')}, which is not copied" for name, target in self._outward.items()
             },
-            **dict.fromkeys(end.get("covered", ()), "a mount hides its files on the primary"),
-            **dict.fromkeys(self._links, "it has become a link on the primary, and links are never followed"),
-            **end.get("stuck", {}),
+            **dict.fromkeys(end["covered"], "a mount hides its files on the primary"),
+            **dict.fromkeys(end["links"], "it has become a link on the primary, and links are never followed"),
+            **end["stuck"],
         }
 
     def _conclude(self, end: dict[str, Any], began: float) -> None:
         spare, copy, failed = self._spare, self._copy, self._spare.failures.files
-        hindered = self._wishes or self._cramped or self._links or len(failed) > MAX_LACKING
+        hindered = self._wishes or self._cramped or end["links"] or len(failed) > MAX_LACKING
         self._reached = end["reached"] is not None and not hindered
         with copy.lock:
             if end["reached"] is not None:
@@ -273,7 +265,7 @@ class _Session:
             self._reached &= self._complete or not self._wishes
         if self._reached:
             # As a source, this node must not claim that it has had a version which it lacks.
-            whole = not failed and not end.get("stuck")
+            whole = not failed and not end["stuck"]
             history = rules.extended(self._history, self._term, end["reached"]) if whole else copy.notes.history
             position = [*self._position, end["reached"]]
             copy.note(scope=self._scope.digest, position=position, history=history, leading=False, led=False)
@@ -316,7 +308,7 @@ class _Session:
         self._copy.received(rows)
 
     def _delete(self, gone: list[str], end: dict[str, Any], placer: Placer, since: float) -> None:
-        spare, copy, hidden = self._spare, self._copy, {*self._links, *end.get("covered", ())}
+        spare, copy, hidden = self._spare, self._copy, {*end["links"], *end["covered"]}
         # In a new era, an operator has chosen the source as it is.
         missing = set(end["empty"]) - hidden if copy.notes.era == self._position[0] else set()
 

@@ -8,7 +8,7 @@
 
 A batch has the files of one minute under their whole paths, in folders with the owners and modes of the real ones.
 Its name has "-overruled" if a person has decided against these files with `--source`. They raise no warning.
-Version 0.3.0 has written one batch for each hour, in which all folders belong to root.
+What version 0.3.0 has stored has one batch for each hour, in which all folders belong to root.
 
 The bin keeps a file for a day, and a mass deletion for a week. If room is short, replaced files go first, and mass
 deletions last. The shelf is in the state folder, or else at the top of the file system. Only root can enter it.

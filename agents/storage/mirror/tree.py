@@ -46,14 +46,13 @@ class Entry(NamedTuple):
     traits: str
     inode: int
     ctime_ns: int
-    blocks: int | None = None
-    """Version 0.3.0 does not send them."""
+    blocks: int
 
     @property
     def room(self) -> int:
         """The bytes that a copy takes on a disk. Holes take none."""
         whole = -(-self.size // DISK_BLOCK) * DISK_BLOCK
-        return whole if self.blocks is None else min(whole, max(self.blocks * 512, DISK_BLOCK))
+        return min(whole, max(self.blocks * 512, DISK_BLOCK))
 
     @property
     def rights(self) -> str:

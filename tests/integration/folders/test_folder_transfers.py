@@ -446,13 +446,10 @@ def test_a_mount_that_hides_the_files_deletes_none(nodes: Nodes) -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    "commit",
-    [pytest.param(each, marks=pytest.mark.needs(f"commit:{each}")) for each in ("a04808ec", "f46240c8", "b0a18f53")],
-)
+@pytest.mark.needs("commit:ac50b573")
 @pytest.mark.parametrize("order", ["ab", "ba"])
-def test_earlier_nodes_upgrade_one_by_one_without_a_new_copy(tmp_path: Path, order: str, commit: str) -> None:
-    words = ["git", "archive", commit, "agents", "crm", "messaging", "tests/integration"]
+def test_earlier_nodes_upgrade_one_by_one_without_a_new_copy(tmp_path: Path, order: str) -> None:
+    words = ["git", "archive", "ac50b573", "agents", "crm", "messaging", "tests/integration"]
     packed = subprocess.run(words, cwd=Path(__file__).parents[3], capture_output=True, check=True).stdout
     subprocess.run(["tar", "-xC", tmp_path], input=packed, check=True)
     nodes = Nodes(tmp_path)

@@ -39,7 +39,7 @@ class Node:
         """`release`: a folder with the files of an earlier version."""
         inside = ("unshare", "-m", "sh", "-ec", 'mount --bind "$0" /mnt; exec "$@"', self.disk)
         program = ("env", f"PYTHONPATH={release}", sys.executable) if release else (sys.executable,)
-        script = release / "tests/integration/folder_nodes.py" if release else __file__
+        script = release / "tests/integration/support/folder_nodes.py" if release else __file__
         command = (*inside, *program, "-X", "utf8", script, self.name, self._keys)
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 

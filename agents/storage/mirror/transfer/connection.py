@@ -20,7 +20,7 @@ from agents.common.process import programs
 
 VERSION: Final = 1
 LEVEL: Final = 1
-"""What an end knows beyond version 0.3.0, which names no level. Both ends use only what both know."""
+"""Both ends send it only because 0.6.0 reads it. Without it, that release uses an earlier protocol."""
 GREETING_S: Final = 5.0
 DEAD_S: Final = 20
 """A connection ends if the other kernel is silent for so long."""

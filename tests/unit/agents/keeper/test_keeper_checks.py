@@ -8,8 +8,6 @@ import pytest
 
 import agents
 from agents.common.formats.replication_record import ReplicationRecord
-from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
 from agents.keeper import decision_log, files, rules
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Breach, Cluster
@@ -105,24 +103,3 @@ def test_no_keeper_has_a_time_besides_its_clock():
         imported = {alias.name for each in nodes if isinstance(each, ast.Import) for alias in each.names}
         imported |= {each.module for each in nodes if isinstance(each, ast.ImportFrom)}
         assert imported.isdisjoint({"time", "datetime"}), path
-
-
-def test_a_keeper_beside_an_older_daemon_gets_the_same_view():
-    pair = f'<set id="db_replication"><nvpair name="db-copies" value="{LAST.text()}"/></set>'
-    answers = {
-        "membership": {"nodes": [{"id": "1", "name": "n1"}, {"id": "2", "name": "n2"}], "group": ["n1"]},
-        "attribute.query": {"values": {"n1": {"master-db": "1001"}}},
-        "cib.query": {"xml": f"<crm_config>{pair}</crm_config>", "version": "0.5.1"},
-    }
-
-    def call(method, **_):
-        if method not in answers:
-            raise ApiError(errors.UNKNOWN_METHOD, method)
-        return answers[method]
-
-    cluster = Cluster(SimpleNamespace(node="n1", instance="db"), SimpleNamespace(call=call))
-    older = cluster.view()
-    whole = {"membership": answers["membership"], **answers["attribute.query"], **answers["cib.query"]}
-    answers = {"keeper.view": whole}
-    assert cluster.view() == older
-    assert (older.stored, older.present, older.own) == (LAST, {"n1"}, {"master-db": "1001"})

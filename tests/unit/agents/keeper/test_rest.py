@@ -110,7 +110,7 @@ def test_an_alarm_before_the_rest_lets_the_rounds_go_on():
     assert found.rounds_until_rest() is None
 
 
-@pytest.mark.parametrize(("state", "stamp"), [(None, "first"), ("quiet", "")], ids=["work", "older daemon"])
+@pytest.mark.parametrize(("state", "stamp"), [(None, "first"), ("quiet", "")], ids=["work", "silent daemon"])
 def test_there_is_no_rest_with(state, stamp):
     found = Surroundings()
     found.stamp = stamp

@@ -126,7 +126,7 @@ class LastOfPair:
             assert given["if_version"] == "0.5.0"
             self.stored = "" if self.fault == "overwritten" else given["xml"]
             if self.fault == "unsaved":
-                raise ApiError("unsaved", "a member cannot write")
+                raise ApiError("unsaved", "a member cannot write", (), {"members": [], "quorum_lost": False})
             return {"items": []}
         off = "" if self.fault == "not fenced" else '<node_state uname="n2"/>'
         return {"xml": f"<answer>{off if 'xpath' in given else self.stored}</answer>", "version": "0.6.0"}
@@ -142,18 +142,15 @@ def test_a_record_that_may_be_lost_does_not_count_as_stored(fault: str, monkeypa
         Cluster(PostgreSQL()).store(RECORD, view)
 
 
-@pytest.mark.parametrize("older", [False, True])
 @pytest.mark.parametrize(
     ("full", "lost", "counts"),
     [("quorum1", False, True), ("n1 n2", False, True), ("n2 quorum1", False, False), ("n2", True, False)],
 )
 def test_a_full_disk_holds_up_the_record_only_on_a_majority(
-    full: str, lost: bool, counts: bool, older: bool, monkeypatch: pytest.MonkeyPatch
+    full: str, lost: bool, counts: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nodes = ("n1", "n2", "quorum1")
     error = ApiError("unsaved", "n2 quorum1 has lost its quorum", (), {"members": full.split(), "quorum_lost": lost})
-    if older:
-        error = ApiError("unsaved", f"{full} cannot save it{' and this node has lost its quorum meanwhile' * lost}")
 
     class Three(LastOfPair):
         def call(self, method: str, **given: Any) -> Any:

@@ -1,6 +1,5 @@
 """The choice of a primary uses what each present node knows about its disk."""
 
-import itertools
 import random
 
 import pytest
@@ -173,11 +172,10 @@ def test_the_floor_is_where_a_spare_begins_to_lack_less() -> None:
             assert better == (floor is not None and tick >= floor)
 
 
-def test_a_keeper_of_0_3_0_and_a_new_one_never_both_wait() -> None:
-    for health, tick in itertools.product((Health.SOUND, Health.CRASHED, Health.SHAKEN, Health.OLD), (50, 100)):
-        yields = health in (Health.SHAKEN, Health.OLD)
-        serving = may_serve(PAIR, a=Report(True, health, (1, 1, 1, 100)), b=copy("spare", tick=tick))
-        assert ("b" if yields else "a") in serving
+def test_a_shaken_node_that_has_not_begun_its_term_holds_no_spare_up() -> None:
+    shaken = copy("spare", *deleted(1), tick=120)
+    assert (shaken.health, shaken.lost) == (Health.SHAKEN, 0)
+    assert "b" in may_serve(PAIR, a=shaken, b=copy("spare"))
 
 
 def test_the_report_says_what_differs() -> None:
@@ -201,10 +199,10 @@ def test_an_older_spare_does_not_serve_until_it_has_fetched(newer: Report) -> No
 
 
 def test_a_newer_spare_counts_although_it_gives_no_files() -> None:
-    of_0_4_0 = copy("spare", tick=60)
-    assert may_serve(THREE, b=spare(50), c=of_0_4_0) == "c"
-    assert not rules.givers("b", THREE, {"b": spare(50), "c": of_0_4_0})
-    assert may_serve(PAIR, b=spare(50), c=in_standby(of_0_4_0)) == ""
+    without_front = copy("spare", tick=60)
+    assert may_serve(THREE, b=spare(50), c=without_front) == "c"
+    assert not rules.givers("b", THREE, {"b": spare(50), "c": without_front})
+    assert may_serve(PAIR, b=spare(50), c=in_standby(without_front)) == ""
 
 
 @pytest.mark.parametrize("stop", [in_standby, lambda report: report._replace(health="")])
@@ -226,13 +224,11 @@ def test_a_planned_move_asks_no_other_spare(primary: Report) -> None:
     assert "b" in may_serve(THREE, **reports) and not rules.givers("b", THREE, reports)
 
 
-@pytest.mark.parametrize(
-    ("final", "waited_s", "awaited"), [(False, 9, "c"), (True, 0, ""), (None, 0, "c"), (None, 9, "")]
-)
-def test_a_promotion_waits_for_reports_from_after_the_crash(final: bool | None, waited_s: int, awaited: str) -> None:
+@pytest.mark.parametrize(("final", "awaited"), [(False, "c"), (True, "")])
+def test_a_promotion_waits_for_reports_from_after_the_crash(final: bool, awaited: str) -> None:
     reports = {"b": spare(50), "c": spare(50)._replace(final=final)}
-    assert rules.unheard("b", THREE, reports, waited_s) == list(awaited)
-    assert not rules.unheard("b", THREE, {**reports, "a": Report(sending=True)}, waited_s)
+    assert rules.unheard("b", THREE, reports) == list(awaited)
+    assert not rules.unheard("b", THREE, {**reports, "a": Report(sending=True)})
 
 
 def test_of_any_sound_spares_one_serves() -> None:

@@ -4,6 +4,7 @@ import ctypes
 import os
 import random
 import shutil
+import sqlite3
 import threading
 import time
 from collections.abc import Iterator
@@ -18,7 +19,7 @@ from agents.storage.mirror.file_writer import Placer
 from agents.storage.mirror.journal import Journal
 from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.local_copy import LocalCopy, row_for
-from agents.storage.mirror.rules import Health, Report, Work
+from agents.storage.mirror.rules import Health, Notes, Report, Row, Work
 from agents.storage.mirror.scope import Scope
 from agents.storage.mirror.stopped_peers import StoppedPeers
 from crm.admin.verbs.replicas import catching_up
@@ -184,3 +185,19 @@ def test_a_stopped_node_counts_as_checking_until_it_has_answered() -> None:
     assert [each.health for each in witnesses.heard(reports).values()] == ["sound", "checking", "checking"]
     answered.set()
     assert not catching_up.wait(lambda: "" if witnesses.heard(reports) == {**reports, "b": answers["b"]} else "no", 60)
+
+
+def test_a_ledger_that_0_3_0_has_stored_opens(tmp_path: Path) -> None:
+    notes = '{"scope": "x", "position": [1, 2, 3, 4], "history": {"t": 4}, "leading": false}'
+    with closing(sqlite3.connect(tmp_path / "ledger")) as stored, stored:
+        stored.executescript("""
+            create table notes (id integer primary key, text);
+            create table files (name blob primary key, stamp, size, mtime, term, tick, origin) without rowid;
+        """)
+        stored.execute("insert into notes values (1, ?)", (notes,))
+        stored.execute("insert into files values (?, 'stamp', 5, 7.5, 't', 4, '')", (b"/srv/a",))
+    with closing(Ledger(tmp_path / "ledger")) as ledger:
+        assert ledger.notes() == Notes(scope="x", position=[1, 2, 3, 4], history={"t": 4})
+        assert ledger.row("/srv/a") == Row("stamp", 5, 7.5, "t", 4)
+        assert ledger.alike(5, 7.5) == ["/srv/a"]
+        assert ledger.front(ledger.notes()) == ()

@@ -67,4 +67,3 @@ def test_holes_take_no_room(tmp_path: Path) -> None:
         file.truncate(1 << 36)
     entry = tree.look(str(tmp_path / "map"))
     assert sparse_files.is_sparse(entry) and entry.room == tree.DISK_BLOCK
-    assert entry._replace(blocks=None).room == 1 << 36
