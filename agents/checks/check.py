@@ -107,7 +107,7 @@ class Result:
     writers: Sequence[str] = ()
     """The units, containers and processes that work for it. Only the node's own observer gets them."""
     udp: Sequence[tuple[str, int]] | None = None
-    """Like `listens`, for the UDP sockets of a running unit. None: unknown, as on a node of 0.5.0."""
+    """Like `listens`, for the UDP sockets of a running unit. None: there is no such unit here."""
     containers: Mapping[str, str] = frozendict()
     """The state of each container of a Compose project, in words."""
     project_folder: str = ""

@@ -61,7 +61,7 @@ def generated_everywhere(generated: Iterable[Collection[str]]) -> set[str]:
 
 
 def equal_but_for_order(unordered: Iterable[Mapping[str, str]]) -> set[str]:
-    """Return the files that have the same assignments on each node. A member of 0.5.0 tells none."""
+    """Return the files that have the same assignments on each node."""
     each_node = [set(each.items()) for each in unordered]
     return {path for path, _ in set.intersection(*each_node)} if each_node else set()
 

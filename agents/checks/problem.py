@@ -133,8 +133,7 @@ def complete(answer: Any) -> None:
 def told_apart(obstacles: Sequence[HostProblem]) -> Iterator[HostProblem]:
     """Yield the obstacles of one check, so that none hides behind another or behind its acceptance.
 
-    Members of 0.4.0 send no items, and other programs only say in words which setting they refuse. A checksum of the
-    cause then stands for the item.
+    Other programs only say in words which setting they refuse. A checksum of the cause then stands for the item.
     """
     alike = Counter((each.code, each.thing, each.about) for each in set(obstacles))
     for each in obstacles:

@@ -45,7 +45,7 @@ def unescape_path(written: str) -> str:
 
 
 def written_path(given: str) -> str:
-    """Return the escaped form of a path that may have it already. People and members of 0.5.0 give real names."""
+    """Return the escaped form of a path that may have it already. People give real names."""
     return given if given.isprintable() else escape_path(given)
 
 

@@ -138,7 +138,7 @@ class Report(NamedTuple):
     cluster. `ballot`: it is being promoted, and asks the others for a `vote`. `logical`: the logical slots that it
     offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs. `replaying`: it
     works on WAL that it has received, and can pass that on only afterwards. `database`: the identifier of its data;
-    None from an earlier version. `unready`: it cannot vote yet, so nobody should begin an election that needs it.
+    None if no keeper runs there. `unready`: it cannot vote yet, so nobody should begin an election that needs it.
     `reached`: the position of an entitled copy while no primary serves. `rising`: that may not be its end yet.
     """
 
@@ -230,14 +230,11 @@ def parse_report(text: str) -> Report | None:
     try:
         each = json.loads(text)
         source = _source(each["source"]) if each["source"] else None
-        claims, unfit, rogue = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
-        report = Report(*_known(each), each["informed"], each["running"], each["broken"], source, claims, unfit, rogue)
-        vote = _vote(each["vote"]) if each.get("vote") else None
-        report = report._replace(database=each.get("database"), unready=bool(each.get("unready")))
-        report = report._replace(pulse=str(each.get("pulse", "")), replaying=bool(each.get("replaying")))
-        reached = Position(*map(int, each.get("reached", NOWHERE)))
-        report = report._replace(reached=reached, rising=bool(each.get("rising")))
-        return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
+        report = Report(**{name: each[name] for name in Report._fields})
+        record, floor = _known(each)
+        vote, reached = _vote(each["vote"]) if each["vote"] else None, Position(*map(int, each["reached"]))
+        report = report._replace(record=record, floor=floor, source=source, vote=vote, reached=reached)
+        return report._replace(logical=tuple(each["logical"]), pulse=str(each["pulse"]))
     except KeyError, TypeError, ValueError:
         return None
 
@@ -254,4 +251,4 @@ def _vote(fields: Any) -> Vote:
 def _source(fields: Any) -> Source:
     forks = tuple(Position(*each) for each in fields["forks"])
     position, slots = Position(*fields["position"]), tuple(fields["slots"])
-    return Source(position, forks, fields["oldest"], slots, fields["checkpointed"], fields.get("resumed", 0))
+    return Source(position, forks, fields["oldest"], slots, fields["checkpointed"], fields["resumed"])

@@ -161,7 +161,7 @@ def learn(notes: Notes, reports: Collection[Report]) -> Notes:
 
 
 def _rank(record: ReplicationRecord) -> tuple[int, ...]:
-    """Order records by age. A node of an earlier version repeats one without its slack and its standbys."""
+    """Order records by age. Notes that an earlier version has stored may have one without slack and standbys."""
     return *record.version, record.slack
 
 

@@ -20,7 +20,7 @@ def doubt(me: str, known: Knowledge, notes: Notes, nodes: Collection[str], repor
         return known
     if notes.record is None:
         return known._replace(record=None, informed=False, agreed=False)
-    rivals = (each for node, each in reports.items() if node != me and _may_have(each, record))
+    rivals = (each for node, each in reports.items() if node != me and each.database == record.database)
     return known._replace(
         informed=_all_run(record, set(nodes) - {me}, reports),
         agreed=False,
@@ -34,13 +34,9 @@ def may_adopt(
     """Return whether `first_primary` may begin anew, when no copy has notes. No other one may have newer data."""
     if void is None:
         return True
-    holders = {node for node, each in reports.items() if each.running and _may_have(each, void)}
+    holders = {node for node, each in reports.items() if each.running and each.database == void.database}
     return _all_run(void, {first, *nodes}, reports) and (holders <= {first} or void.primary == first in holders)
 
 
 def _all_run(record: ReplicationRecord, nodes: Collection[str], reports: Mapping[str, Report]) -> bool:
     return all(reports.get(node, Report()).running for node in record.entitled if node in nodes)
-
-
-def _may_have(report: Report, record: ReplicationRecord) -> bool:
-    return report.database in (None, record.database)

@@ -34,7 +34,7 @@ WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES, STORE
 LOSS: Final = "{}-loss"
 """The `Loss` with which this primary has taken over. There is none after a planned move."""
 OVERRULED: Final = "{}-overruled"
-"""`crm protect --source` sets an `Overruled` on the nodes whose differences it has shown. Version 0.4.0 ignores it."""
+"""`crm protect --source` sets an `Overruled` on the nodes whose differences it has shown."""
 
 
 class Overruled(NamedTuple):

@@ -31,7 +31,7 @@ class ReplicationLag(NamedTuple):
     flow_s: int | None = None
     """The lag of folders without the files that are still open, or that cannot be copied."""
     answer: int | None = None
-    """The last `QUESTION` after which the spare has caught up. Keepers before 0.6.0 take no questions."""
+    """The last `QUESTION` after which the spare has caught up. Only the keepers of folders take questions."""
 
     @property
     def position(self) -> tuple[int, int]:

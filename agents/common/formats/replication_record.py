@@ -72,7 +72,7 @@ class ReplicationRecord(NamedTuple):
 
     def text(self) -> str:
         names = ",".join(self.standbys)
-        # An earlier version would promote any of `standbys` without an election.
+        # Stored records have this form, and 0.6.0 reads it.
         standbys = f"standbys= voters={names} slack={self.slack}" if self.slack else f"standbys={names}"
         return (
             f"primary={self.primary} {standbys} mode={'sync' if self.synchronous else 'async'} "

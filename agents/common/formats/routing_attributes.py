@@ -30,7 +30,7 @@ MAX_RANK: Final = 1000
 ANNOUNCED: Final = "announced"
 UNCONFIRMED: Final = "announced, but not forwarded by "
 FILTERED: Final = "its route is not used by "
-"""All routers forward other pings, but none for the address. Release 0.3.0 shows this as a withdrawn route."""
+"""All routers forward other pings, but none for the address."""
 RECOVERING: Final = "its check has failed recently, and must stay good for a while"
 NO_SESSION: Final = "no router has a session"
 NOT_EXPORTED: Final = f"the routing daemon does not announce the addresses of {ANNOUNCING}"

@@ -127,16 +127,8 @@ class Client:
         return self._exchange(method, params)
 
     def _remark(self, method: str, reason: str) -> dict[str, str]:
-        """Record the reason for a change. Return it as a parameter, if the daemon's method takes one.
-
-        An older daemon does not support this, and the change is made without a reason.
-        """
-        try:
-            answer = self._exchange("events.remark", {"about": method, "text": reason})
-        except ApiError as error:
-            if error.code != errors.UNKNOWN_METHOD:
-                raise
-            return {}
+        """Record the reason for a change. Return it as a parameter, if the daemon's method takes one."""
+        answer = self._exchange("events.remark", {"about": method, "text": reason})
         return {"reason": reason} if answer and answer.get("takes_reason") else {}
 
     def _exchange(self, method: str, params: dict[str, Any]) -> Any:

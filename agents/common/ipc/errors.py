@@ -74,7 +74,7 @@ else:
 class ApiError(Exception):
     """A refusal. `code` is one of this module's constants; `items` may be empty.
 
-    `details` has values for programs, so that none has to read the message. A daemon before 0.4.0 sends none.
+    `details` has values for programs, so that none has to read the message.
     """
 
     def __init__(

@@ -174,9 +174,7 @@ class Copying(BackgroundRepair):
                     self._done_bytes += len(part)
                 if error := channel.receive():
                     raise AgentFailure(f"mariadb-backup has failed on the primary: {error.decode()}")
-                complete = True
-                with suppress(OSError):  # An earlier version does not send it.
-                    self._position = channel.receive().decode()
+                self._position, complete = channel.receive().decode(), True
         finally:
             unpacking.wait()
         if unpacking.returncode or not complete:

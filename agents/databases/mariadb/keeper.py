@@ -130,9 +130,8 @@ class Keeper(DatabaseKeeper):
     def _note_events(self, view: View, known: Knowledge) -> None:
         if known.record and known.record.primary != self._me and known.record.primary in view.reports:
             told = _pulse(view, known.record.primary).events
-            # A primary of an earlier version tells none. A restored copy has the events of its backup.
-            if (told is not None or known.source) and self._folder.notes.era == known.record.era:
-                self._folder.note_life(self._folder.life._replace(events=told or ()))
+            if told is not None and self._folder.notes.era == known.record.era:
+                self._folder.note_life(self._folder.life._replace(events=told))
 
     def _objection(self, view: View, known: Knowledge, chosen: bool) -> MonitorResult | None:
         instance = self._instance

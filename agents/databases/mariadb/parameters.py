@@ -62,7 +62,7 @@ class Parameters(CommonParameters):
 
     @property
     def has_pid_file(self) -> bool:
-        """Whether the last server has left its file. Until Vigil 0.4, that was among the notes."""
+        """Whether the last server has left its file. Vigil 0.4 and earlier have stored it among the notes."""
         return presence.exists(self.pid_file) or presence.exists(self.notes_dir / "server.pid")
 
     @property

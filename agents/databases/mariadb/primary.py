@@ -53,7 +53,7 @@ class Primary:
         self._confirmed = ""
         self._inspected_s = self._swept_s = -INSPECT_S
         self._flowed_s = self._admitted_s = self._clock.steady_s()
-        if server.folder.life.inherited is None:  # An earlier version has promoted it.
+        if server.folder.life.inherited is None:  # The notes that an earlier version has stored lack it.
             server.folder.note_life(server.folder.life._replace(inherited=seen.values["gtid_slave_pos"]))
 
     @property

@@ -83,7 +83,7 @@ class StandbyAcks:
         return set() if self.is_stuck else fit
 
     def _reached(self, now_s: float, end: int, pulse: Pulse, since_s: float) -> int:
-        """Return the position that a standby is taken to have now. A keeper of an earlier version tells no aim."""
+        """Return the position that a standby is taken to have now. One that knows no source tells no aim."""
         in_vain = now_s > self._confirmed_s + self._timeout_s
         if pulse.aim is None or in_vain or now_s > since_s + REPORT_TIMEOUTS * self._timeout_s:
             return pulse.received

@@ -29,7 +29,7 @@ _ARRIVING: Final = ".vigil-copy"
 _SIZES: Final = """SELECT 'size', CASE WHEN pg_has_role('pg_read_all_stats', 'usage') OR oid = (SELECT dattablespace
     FROM pg_database WHERE datname = current_database()) THEN pg_tablespace_size(oid) ELSE 0 END,
     pg_tablespace_location(oid) FROM pg_tablespace"""
-"""A primary of an earlier version has not given its standbys that role."""
+"""In a database that an earlier version has set up, the standbys' user may lack that role."""
 
 
 class Repairs(BackgroundRepair):

@@ -40,7 +40,7 @@ def inspect(job: Job) -> Found:
     problems += () if is_used(server.folder) or job.folder else server.other_databases(_has_data)
     if job.folder and is_used(server.folder) and not _has_data(server.folder):  # A copy would set all that aside.
         problems.append(f"{server.folder} has other files than a database; expected its data folder, or an empty one")
-    # A member of an earlier version lacks the agent, and so differs.
+    # The members compare these texts, so the agent's name stays in the version: 0.6.0 reads it.
     shared = {"version": f"{options.version} with ocf:vigil:MariaDB", "folder": str(server.folder), "port": server.port}
     try:
         shared["keys for encrypted tables"] = describe_keys(options, server)

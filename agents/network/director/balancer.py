@@ -70,7 +70,7 @@ class Balancer:
         earlier = Report.read(state)
         self._resumed = bool(earlier.backend)
         self._health.resume(earlier)
-        weights = earlier.weights or dict.fromkeys((*earlier.up, *earlier.serving), 1)  # 0.3.0 wrote no weights.
+        weights = earlier.weights or dict.fromkeys((*earlier.up, *earlier.serving), 1)  # 0.3.0 has stored none.
         self._table = tuple(Real(*endpoint(name), weight) for name, weight in weights.items())
         self._fingerprints = earlier.fingerprints
         self._notices = deque((Notice(**each) for each in earlier.notices), maxlen=KEPT)

@@ -161,13 +161,9 @@ def _too_little_time(failure: Failure) -> str:
 
 
 def reported_error(reason: str) -> str:
-    """Return the error that a program reported before its operation timed out, or "" if it reported none.
-
-    Nodes with an older version write the timeout first, and then the error.
-    """
+    """Return the error that a program reported before its operation timed out, or "" if it reported none."""
     found = _ERROR_FIRST.fullmatch(reason)
-    said = found[1] if found is not None else reason.partition("; it said: ")[2]
-    return said if names_failure(said) else ""
+    return found[1] if found and names_failure(found[1]) else ""
 
 
 def _configuration(failure: Failure) -> str:

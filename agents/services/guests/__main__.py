@@ -3,6 +3,7 @@
 from dataclasses import asdict
 from typing import Any
 
+from agents.checks.problem import HostProblem, Unmet
 from agents.checks.step_program import serve
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import containers, machines
@@ -17,7 +18,7 @@ def _perform(step: str, order: Order) -> dict[str, Any]:
         try:
             return asdict(kind.check(order))
         except AgentFailure as failure:
-            return asdict(Fitness([str(failure)]))
+            return asdict(Fitness(obstacles=[HostProblem(Unmet.OTHER, str(failure))]))
     if order.agent == MACHINE:
         {"take": machines.take, "give": machines.give, "autostart": machines.autostart}[step](order)
     return {}

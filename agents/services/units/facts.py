@@ -12,9 +12,9 @@ ENDLESS_S: Final = 3600
 """Time for a start or stop on which systemd sets no limit."""
 DNS_PORT: Final = 53
 DNS_CHECK: Final = "dns:"
-"""For this check, the step `ask` returns who answers DNS at `Order.ip`. Nodes that tell `Unit.udp` know it."""
+"""For this check, the step `ask` returns who answers DNS at `Order.ip`."""
 PORT_CHECK: Final = "port:"
-"""For this and a port, `ask` returns how a firewall closes it at `Order.ip`. Nodes with `Address.own` know it."""
+"""For this and a port, `ask` returns how a firewall closes it at `Order.ip`."""
 CRON_PREFIX: Final = "cron-of-"
 """The name of the unit that runs a service's cron jobs begins with this (`agents.services.units.cron_jobs`)."""
 CRON_FILE: Final = re.compile(
@@ -94,7 +94,7 @@ class Unit:
     """The environment files without which systemd starts it, too."""
     obstacles: Sequence[HostProblem] = ()
     udp: Sequence[tuple[str, int]] | None = None
-    """Like `listens`, for UDP. None: unknown, as on a node before 0.5.0."""
+    """Like `listens`, for UDP. Only `inspection.with_udp` fills it in."""
     guessed: Sequence[str] = ()
     """Missing files that its command line seems to name."""
     containers: Sequence[str] = ()
@@ -129,7 +129,7 @@ class Address:
     """Files of other programs that may set it."""
     obstacles: Sequence[HostProblem] = ()
     own: str = ""
-    """The machine's own address in that network. A node before 0.5.0 does not tell it."""
+    """The machine's own address in that network."""
     provider: str = ""
     """The provider whose API moves it. `owner` is then a server outside the cluster."""
     public: bool = False
@@ -200,7 +200,7 @@ class Belongings:
     refused: Sequence[Place] = ()
     """The places that it has chosen and seems to use, although its user may not write there."""
     writers: Mapping[str, Sequence[str]] | None = None
-    """The users who may write in each followed place that exists. None: unknown, as on a node of 0.5.0."""
+    """The users who may write in each followed place that exists. None: the unit was not examined."""
     has_cron: bool = False
     cron_files: Mapping[str, str] = frozendict()
     """The files that have only its jobs, each with the unit to which it has moved, or ""."""

@@ -142,10 +142,7 @@ class Order:
         return any(each.startswith(COMPOSE_UNIT) for each in self.units)
 
     def text(self) -> str:
-        values = asdict(self)
-        if self.volume and not self.volume.first:  # A node of 0.5.0 refuses a field that it does not know.
-            del values["volume"]["first"]
-        return json.dumps(values)
+        return json.dumps(asdict(self))
 
     @classmethod
     def of(cls, text: str) -> Order:

@@ -1,4 +1,4 @@
-"""A running database of the agent's first release is upgraded node by node, while clients record their writes."""
+"""A running database of 0.6.0 is upgraded node by node, while clients record their writes."""
 
 import pytest
 from data_faults.administrator import DATA
@@ -11,13 +11,13 @@ pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "
 
 
 @pytest.mark.extended
-@pytest.mark.needs("commit:bf580aa2")
+@pytest.mark.needs("commit:ac50b573")
 @pytest.mark.timeout(1500)
 def test_no_write_is_lost_no_copy_is_made_and_the_new_commands_work():
     running = {}
 
     def set_up(lab):
-        unpack(lab, "bf580aa2")
+        unpack(lab, "ac50b573")
         stop(lab)
         running.update({node: start_earlier(lab, node) for node in lab.lab.nodes})
         lab.wait_formed()
@@ -31,7 +31,6 @@ def test_no_write_is_lost_no_copy_is_made_and_the_new_commands_work():
             assert not result.wrongs, "\n".join([*result.diary, *map(str, result.wrongs)])
 
         assert Recovery(site).primary() == "n1"
-        assert '"past"' not in sh(lab, "n1", f"cat {DATA}.vigil/notes.json")
         for node in ("n1", "n2"):
             lab.crm(node, "--force", "cluster", "stop")
             running[node].wait(timeout=120)

@@ -238,10 +238,10 @@ def test_a_director_serves_nobody_while_it_cannot_repair_its_table(farm):
 
 
 @pytest.mark.extended
-@pytest.mark.needs("commit:a04808ec")
+@pytest.mark.needs("commit:ac50b573")
 @BOTH_VERSIONS
 def test_connections_change_between_releases_and_an_old_balancer_is_adopted(farm, tmp_path):
-    subprocess.run(f"git archive a04808ec agents | tar -xC {tmp_path}", shell=True, cwd=ROOT, check=True)
+    subprocess.run(f"git archive ac50b573 agents | tar -xC {tmp_path}", shell=True, cwd=ROOT, check=True)
     farm.agent("start", 21, "22=2", code=tmp_path)
     farm.agent("start", on="m12")
     old = farm.connect()

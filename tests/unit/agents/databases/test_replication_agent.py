@@ -145,7 +145,7 @@ def test_a_standby_of_another_server_does_not_follow(node: Node) -> None:
     assert node.delay() == "unknown"
 
 
-def test_an_upgrade_goes_on_beside_an_earlier_version(node: Node) -> None:
+def test_a_stored_state_counts_and_a_standby_answers_before_its_primary_has_measured(node: Node) -> None:
     (node.folder / "others").unlink()
     (node.folder / "state").mkdir()
     (node.folder / "state" / "Replication-d").write_text("0\n")

@@ -89,6 +89,6 @@ def test_a_copy_with_wal_of_its_own_tells_no_position(notes):
     assert report_of("n2", copy_at(900), notes)["n2"].reached == NOWHERE
 
 
-def test_neither_an_earlier_version_nor_another_record_holds_the_primary_up():
+def test_neither_a_report_without_a_position_nor_another_record_holds_the_primary_up():
     earlier = report_of("n2", copy_at(900), report=RUNNING._replace(record=PAIR._replace(serial=2)))
     assert [Keeper("n1", copy_at(500)).hears(each) for each in ({"n2": RUNNING}, earlier)] == ["entitled"] * 2

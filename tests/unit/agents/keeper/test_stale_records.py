@@ -20,7 +20,6 @@ def knowledge(notes, reports):
         (SOUND, Condition.ENTITLED),
         (SOUND._replace(running=False), Condition.UNINFORMED),
         (SOUND._replace(broken=True), Condition.OUTRANKED),
-        (SOUND._replace(broken=True, database=None), Condition.OUTRANKED),
         (SOUND._replace(rogue=True), Condition.OUTRANKED),
         (SOUND._replace(broken=True, database=""), Condition.ENTITLED),
     ],
@@ -44,7 +43,6 @@ def test_without_notes_the_void_record_entitles_nobody():
         ("n1", ("old", "old"), True),
         ("n2", ("old", "old"), False),
         ("n1", ("new", "old"), False),
-        ("n1", ("new", None), False),
         ("n1", ("new",), False),
     ],
 )

@@ -111,10 +111,6 @@ APACHE = "AH00526: Syntax error on line 11 of /etc/apache2/shop.conf: Invalid co
     [
         (APACHE, "line 11 of /etc/apache2/shop.conf"),
         (f"{APACHE} (start did not end within 20 s)", "line 11 of /etc/apache2/shop.conf"),
-        (
-            f"start did not end within 20000 ms (the agent advises 40 s); it said: {APACHE}",
-            "line 11 of /etc/apache2/shop.conf",
-        ),
         ('nginx: [emerg] unknown directive "lissten" in /etc/nginx/nginx.conf:7', "line 7 of /etc/nginx/nginx.conf"),
         (
             "[ALERT] parsing [/etc/haproxy/haproxy.cfg:24] : unknown keyword 'bnd'",

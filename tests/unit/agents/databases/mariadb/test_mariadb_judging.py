@@ -125,7 +125,7 @@ def test_a_standby_that_keeps_up_is_fit_however_late_its_report_is(age_s, counte
     [
         pytest.param(lambda now: Pulse(received=5 * now, aim=10 * now), id="slow"),
         pytest.param(lambda now: Pulse(received=10, aim=10), id="frozen"),
-        pytest.param(lambda now: Pulse(received=10 * now - 50), id="an earlier version that lags"),
+        pytest.param(lambda now: Pulse(received=10 * now - 50), id="lags without an aim"),
     ],
 )
 def test_a_standby_that_does_not_keep_up_is_dropped(report):

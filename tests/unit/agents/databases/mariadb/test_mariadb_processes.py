@@ -2,6 +2,7 @@
 
 import pytest
 
+from agents.databases.mariadb.parameters import Parameters
 from agents.databases.mariadb.server import is_server
 
 
@@ -21,3 +22,11 @@ def test_only_a_server_of_these_data_counts(tmp_path, line, inside, counts):
     (tmp_path / "cmdline").write_text("\0".join([*words, ""]))
     (tmp_path / "cwd").symlink_to(tmp_path if inside else "/")
     assert is_server(tmp_path, tmp_path) is counts
+
+
+def test_the_pid_file_that_0_4_0_has_stored_among_the_notes_counts(tmp_path, monkeypatch):
+    monkeypatch.setenv("OCF_RESKEY_datadir", str(tmp_path / "data"))
+    (tmp_path / "data.vigil").mkdir()
+    assert not Parameters().has_pid_file
+    (tmp_path / "data.vigil/server.pid").write_text("7\n")
+    assert Parameters().has_pid_file

@@ -165,13 +165,10 @@ def test_a_busy_standby_does_not_lag_and_a_held_one_is_not_starved():
     ]
 
 
-def test_notes_and_reports_of_the_first_version_are_read():
+def test_notes_that_the_first_version_has_stored_are_read():
     known = f'"record":"{PAIR.text()}","floor":[2,900]'
     old = f'{{{known},"era":7,"stage":"ready","wal":"","tablespaces":[],"superseded":[]}}'
     assert facts.parse_notes(old) == Notes(PAIR, END, 7)
-    source = '{"position":[2,900],"forks":[],"oldest":0,"slots":["n2"],"checkpointed":true}'
-    old = f'{{{known},"informed":true,"running":true,"broken":false,"source":{source}}}'
-    assert facts.parse_report(old) == Report(PAIR, END, True, True, False, Source(END, (), 0, ("n2",), True))
 
 
 def test_a_restarted_copy_is_not_old_before_it_has_replayed_its_disk_unless_a_primary_counts_on_it():

@@ -102,7 +102,7 @@ def test_only_a_fresh_vote_of_a_copy_that_knows_its_end_counts() -> None:
     assert not rules.votes_for("new", ANY_ONE._replace(serial=9), reports)
 
 
-def test_an_earlier_version_finds_no_standby_in_a_record_with_a_slack_and_misleads_nobody() -> None:
+def test_a_record_that_an_earlier_version_has_stored_without_its_slack_misleads_nobody() -> None:
     repeated = replication_record.parse(
         " ".join(word for word in ANY_ONE.text().split() if not word.startswith(("voters", "slack")))
     )

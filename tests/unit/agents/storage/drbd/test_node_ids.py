@@ -23,9 +23,14 @@ def ids(volume):
     return dict(re.findall(r"on (\S+) \{ node-id (\d)", settings.drbd(volume, "a" * 32, 9, "/run/vigil/commands")))
 
 
-def test_a_volume_of_0_5_0_has_its_ids_in_the_order_of_the_names():
+def test_a_volume_that_0_5_0_has_stored_has_its_ids_in_the_order_of_the_names():
     assert ids(volume_of("b", "a")) == {"a": "0", "b": "1"}
-    assert "first" not in json.loads(Order("shop", volume=volume_of("b", "a")).text())["volume"]
+
+
+def test_an_order_of_0_6_0_may_lack_the_first_node():
+    sent = asdict(order := Order("shop", volume=volume_of("b", "a")))
+    del sent["volume"]["first"]
+    assert Order.of(json.dumps(sent)).volume == order.volume
 
 
 @pytest.mark.parametrize("names", list(itertools.permutations("abcd")), ids="".join)
