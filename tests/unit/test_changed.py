@@ -56,7 +56,7 @@ def test_a_change_concerns_the_suites_of_its_folders(files, expected):
         ("docs/guide/installation.md", "integration/packages/test_packages.py"),
         ("docs/recipes/drbd.md", "storage/test_nfs.py"),
         ("docs/recipes/containers.md", "integration/hosting/test_hosting.py"),
-        ("tests/releases/a04808e.json", "unit/test_public_modules.py"),
+        ("tests/releases/ac50b57.json", "unit/test_public_modules.py"),
     ],
 )
 def test_a_change_runs_the_test_that_guards_it(file, guard):

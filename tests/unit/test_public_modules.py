@@ -1,5 +1,6 @@
 """What a release has offered is still there, and docs/reference/python.md names the public modules."""
 
+import annotationlib
 import importlib
 import inspect
 import json
@@ -14,7 +15,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 RECORDS = ROOT / "tests/releases"
 RELEASES = sorted(path.stem for path in RECORDS.glob("*.json"))
-FORMER_PATHS = {
+RE_EXPORTS = {
     "crm.shell.recipes": "Parameter Recipe every named parse",
     "crm.policy.history.entries": "DONE OPERATIONS PENDING HistoryEntry active_window compare expected_rc is_admitted "
     "is_plain_probe pending_entries read_entry sorted_entries",
@@ -36,18 +37,18 @@ def documented():
 
 def arguments_of(thing):
     thing = getattr(thing, "fget", None) or getattr(thing, "func", None) or getattr(thing, "__func__", thing)
-    return list(inspect.signature(thing).parameters)
+    return list(inspect.signature(thing, annotation_format=annotationlib.Format.STRING).parameters)
 
 
 @pytest.mark.parametrize("module", sorted(documented()))
 def test_a_public_module_can_be_imported_and_has_its_former_names(module):
     found = importlib.import_module(module)
-    assert [name for name in FORMER_PATHS.get(module, "").split() if not hasattr(found, name)] == []
+    assert [name for name in RE_EXPORTS.get(module, "").split() if not hasattr(found, name)] == []
 
 
 def test_the_manual_names_each_module_that_a_release_has_offered():
     modules = {module_of(key) for release in RELEASES for key in offered(release)["signatures"]}
-    assert modules | set(FORMER_PATHS) <= documented()
+    assert modules | set(RE_EXPORTS) <= documented()
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -62,7 +62,7 @@ def keys(value, path=""):
 
 
 def label_of(file):
-    """The records of 0.5.0 name the files as they were called then."""
+    """The record has its own names for two files, so that a file can be renamed."""
     return {"kept_files": "kept", "run_workflow": "working"}.get(Path(file).stem, Path(file).stem)
 
 
