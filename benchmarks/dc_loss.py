@@ -2,7 +2,7 @@
 """Measures the time from the power cut of the DC until its services run elsewhere, and what that costs each member.
 
 Usage: python benchmarks/dc_loss.py [--nodes 4,16,32] [--per-node 3] [--runs 1] [--systems vigil,pacemaker]
-           [--deadtime-ms 5000] [--cpu-seconds 0] [--release b0a18f53]
+           [--deadtime-ms 5000] [--cpu-seconds 0] [--release ac50b573]
 
 Each run has a new lab, and the systems take turns. All have the same configuration, fence agent and resource agent.
 That agent creates a file when it starts, so no system is asked while it recovers. corosync's `token` is Vigil's

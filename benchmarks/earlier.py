@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-LAST_RELEASE = "b0a18f53"
+LAST_RELEASE = "ac50b573"
 MAX_RATIO = 1.1
 """No time may grow by more than this from one release to the next."""
 NOW, EARLIER = "vigil", "earlier"

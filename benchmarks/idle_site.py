@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what an idle site costs, beside an earlier release: CPU time, memory and fsyncs.
 
-Usage, as root: python benchmarks/idle_site.py [--seconds 900] [--settle 720] [--release b0a18f53]
+Usage, as root: python benchmarks/idle_site.py [--seconds 900] [--settle 720] [--release ac50b573]
 
 Two labs run at the same time, one with each version. Each is the site of quiet_site.py: two nodes with systemd, an
 application with a check and a mirrored folder, and PostgreSQL. Nobody asks them anything during the measurement.
@@ -27,8 +27,6 @@ from quiet_site import both_sites
 from crm.shell.lab.client import ask
 from crm.shell.lab.layout import Lab
 
-MAX_CPU_RATIOS = {"f46240c8": 0.5}
-"""0.5.0 has halved the time of 0.4.0. Beside any other release, the usual limit holds."""
 MAX_FSYNCS_A_DAY = 1000
 DAY_S = 24 * 3600
 CALLS = ("fsync", "fdatasync", "syncfs")
@@ -136,9 +134,8 @@ def main() -> int:
         show(node, old, new, options.seconds)
     used = {name: sum(own(each.cpu_s) for each in both) for name, both in costs.items()}
     ratio, most = used["new"] / used["old"], max(flushes(each, options.seconds)[1] for each in costs["new"])
-    limit = MAX_CPU_RATIOS.get(options.release, earlier.MAX_RATIO)
-    print(f"CPU time of both nodes: {ratio:.2f} of that of {options.release} (limit {limit})")
-    return int(ratio > limit or most > MAX_FSYNCS_A_DAY)
+    print(f"CPU time of both nodes: {ratio:.2f} of that of {options.release} (limit {earlier.MAX_RATIO})")
+    return int(ratio > earlier.MAX_RATIO or most > MAX_FSYNCS_A_DAY)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows that the checks raise no finding on a healthy site, and measures their CPU time beside an earlier release.
 
-Usage, as root: python benchmarks/quiet_site.py [--minutes 20] [--release b0a18f53]
+Usage, as root: python benchmarks/quiet_site.py [--minutes 20] [--release ac50b573]
 
 Two labs run at the same time, one with each version. Each has two nodes with systemd, an application with a check and
 a mirrored folder, and PostgreSQL. The checks have their default intervals. In the second half, busy loops use all

@@ -2,7 +2,7 @@
 
     @pytest.mark.needs("root", "nginx", "ocf:heartbeat:IPaddr2", "/usr/share/pacemaker", "../shared/conformance")
 
-A need is one of `CAPABILITIES`, an OCF agent, a commit of the git history ("commit:a04808ec"), a path (absolute, or
+A need is one of `CAPABILITIES`, an OCF agent, a commit of the git history ("commit:ac50b573"), a path (absolute, or
 from the root of the checkout), or a program.
 """
 

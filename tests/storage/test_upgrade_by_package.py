@@ -1,6 +1,6 @@
-"""The package replaces 0.5.0 under a running site.
+"""The package replaces 0.6.0 under a running site with a volume, a mirrored folder, PostgreSQL and a Compose project.
 
-The old keepers and the guard for Docker then miss their files. No client loses a write, and open alerts stay open.
+No client loses a write, and open alerts stay open. The old keepers and the guard for Docker go on with the new files.
 """
 
 import json
@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+import compose_shop
 import pytest
 import recording
 import rig_image
@@ -25,10 +26,9 @@ from rig_faults import cut_power, other
 from rig_stages import MARKS, booted, clustered, joined, machines, settle, user_mode_files
 from test_docker import BOTH, DOCKER, assert_boots_without_the_shop, protected, serving, with_shop
 
-RELEASE = "b0a18f53"
+RELEASE = "ac50b573"
 pytestmark = [pytest.mark.extended, pytest.mark.needs(f"commit:{RELEASE}"), *MARKS]
 
-MODULES = "/usr/lib/vigil/lib/python3*/site-packages"
 PAGES = """set -e
 mkdir /srv/pages
 printf '[Service]\\nExecStart=/bin/sleep 9d\\n' > /etc/systemd/system/pages.service
@@ -36,12 +36,14 @@ systemctl daemon-reload
 """
 PROCESSES = "pgrep -ox postgres; pgrep -f '^/bin/sleep 9d'; pgrep -f 'agents.*keepe[r]'; docker ps -q"
 GUARD = """
-from agents.engines import boot
-from agents.engines.naming import Named
-boot.guard("shop.service", [Named("docker", name=each) for each in %r], "")
+from agents.runner.containers import boot_guard
+from agents.runner.containers.container_names import Named
+boot_guard.guard("shop.service", [Named("docker", name=each) for each in %r], "")
 """
+GUARD_MODULE = "agents.runner.containers.boot_guard"
+SHOP = "10.77.0.103"
 SQL = "cd / && runuser -u postgres -- psql -Atc"
-SAFE = (["current", "current", "follows"], ["current"] * 3)
+SAFE = (["current"] * 3 + ["follows"], ["current"] * 4)
 """The progress of the copies. Only the mirror is asynchronous."""
 NOTES = "/srv/notes/notes.log"
 SITE = f"""set -e
@@ -111,25 +113,28 @@ def test_nothing_restarts_and_the_old_keepers_and_the_guard_go_on(rig: Rig) -> N
     rig.run("n1", "crm --force maintenance on")
     # The guard is on the disk during the start of a unit.
     rig.run(home, "/usr/lib/vigil/bin/python3 -", GUARD % BOTH)
-    guard = rig.run(home, "cat /etc/systemd/system/vigil-disarm-shop.service")
-    assert "import agents.engines.boot" in guard
+    # One of 0.5.0 can still be there, too. It differs in its module.
+    unit = "/etc/systemd/system/vigil-disarm-shop.service"
+    rig.run(home, f"sed -i 's/{GUARD_MODULE}/agents.engines.boot/' {unit} && grep agents.engines.boot {unit}")
+    # A probe of the new daemon may remove the guard, but not one under another name.
+    rig.run(home, f"cp {unit} {(copy := unit.replace('shop', 'copy'))}")
     before = rig.each(PROCESSES)
 
     for node in NODES:
         rig.run(node, "dpkg -i /root/present.deb && sync")
         joined(rig)
-        rig.run(node, f"cd {MODULES} && test ! -e agents/engines -a ! -e agents/folders/keeper.py -a ! -e crm/verbs")
+    guard = rig.run(home, f"cat {copy} && rm {copy}")
+    assert GUARD_MODULE in guard
     rig.run("n1", "crm maintenance off")
     settle(rig)
-    rig.run("n1", "crm --force cluster rotate-key")  # The keepers of the folder then start `crm.credentials`.
+    rig.run("n1", "crm --force cluster rotate-key")  # The keepers of the folder then start `crm.config.credentials`.
     assert_mirrored(rig, "after")
     rig.run(primary, f"{SQL} 'insert into orders values (2)'")
     assert rig.each(PROCESSES) == before
     assert "older than its package" in rig.attempt("n1", "crm status").stdout
     assert not rig.fencings()
 
-    # A probe of the new daemon may have removed the guard, so this puts it back as the release has written it.
-    unit = "/etc/systemd/system/vigil-disarm-shop.service"
+    # The guard comes back as the installation has left it.
     rig.run("n1", "crm --force resource maintenance shop on")
     rig.run(home, f"cat > {unit} && ln -sf {unit} /etc/systemd/system/docker.service.wants/", guard)
     rig.run(home, f"docker update --restart always {' '.join(BOTH)} && sync")
@@ -141,8 +146,14 @@ def test_nothing_restarts_and_the_old_keepers_and_the_guard_go_on(rig: Rig) -> N
     rig.wait(holder(rig, "10.77.0.102"), f"{SQL} 'select count(*) from orders' | grep -x 2")
 
 
-def with_postgresql(rig: Rig) -> None:
-    unpack(rig, [Application("tools", "nftables postgresql-15", "", {})])
+def with_docker_and_postgresql(rig: Rig) -> None:
+    unpack(rig, [Application("tools", "docker.io containerd busybox-static nftables postgresql-15", "", {})])
+
+
+def with_project(rig: Rig) -> None:
+    compose_shop.with_shop(rig)
+    rig.run("n1", f"crm --force protect --compose /srv/shop --ip {SHOP} --data-size 300M")
+    settle(rig)
 
 
 def with_three_stores(rig: Rig) -> None:
@@ -164,7 +175,7 @@ def await_spares(rig: Rig) -> None:
         return [each["progress"] for each in json.loads(rig.attempt("n1", "crm status --json").stdout)["standbys"]]
 
     until(lambda: sorted(progress()) in SAFE, "all copies can take over", every_s=5)
-    rig.wait("n1", "crm data status | grep 'spare  *has all data'")
+    rig.wait("n1", "crm data status | grep -c 'spare  *has all data' | grep -x 2")
     settle(rig)
 
 
@@ -209,19 +220,25 @@ def spoil(rig: Rig, messages: list[dict[str, Any]], name: str) -> str:
     return await_alert(messages, f"/etc/cron.d/{name}")
 
 
+@pytest.mark.needs("/usr/lib/postgresql/15/bin/postgres")
 @pytest.mark.parametrize("upgrade", [with_moves, in_maintenance])
 def test_no_write_is_lost_and_open_alerts_are_neither_resolved_nor_repeated(
     upgrade: Callable[[Rig, Callable[[str], None]], None],
 ) -> None:
     if not user_mode_files():
         pytest.skip("needs User-mode Linux")
-    stages = (with_postgresql, booted, with_the_release, clustered, volume_service.installed, with_three_stores)
+    stages = (
+        *(with_docker_and_postgresql, booted, compose_shop.with_newer_docker, with_the_release, clustered),
+        *(volume_service.installed, with_three_stores, with_project),
+    )
     with machines(*stages, user_mode=True) as rig, alerted(rig) as messages, ExitStack() as clients:
         rows, notes = Client(rig), Client(rig, "10.77.0.101", 7002, NOTES)
         database = stores.Postgresql(lambda port: rig.connect("10.77.0.102", port, 10), "db")
         commits: list[recording.Write] = []
         for store, writes in ((rows, rows.writes), (notes, notes.writes), (database, commits)):
             clients.enter_context(recorded(store, writes))
+        customer = clients.enter_context(compose_shop.shopping(rig))
+        customer.address = SHOP
         await_spares(rig)
         rig.run("n1", "crm --force configure primitive report systemd:report op monitor interval=60s")
         opened = [await_alert(messages, "report")]
@@ -234,6 +251,7 @@ def test_no_write_is_lost_and_open_alerts_are_neither_resolved_nor_repeated(
             assert told == [("problem", each) for each in opened], messages
             rows.server()
             notes.server()
+            assert compose_shop.list_running(rig, customer.find_server()) == compose_shop.CONTAINERS
             before = len(commits)
             until(lambda: recording.acknowledged(commits[before:]), "PostgreSQL takes writes")
             so_far = list(commits)

@@ -24,7 +24,8 @@ pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[3]
 STORED = Path(__file__).parents[1] / "support/earlier"
-RELEASES = ("b7690ce", "9a968e5", "ef6e803d", "bf580aa2", "a04808ec", "f46240c8", "b0a18f53")
+RELEASES = ("ac50b573",)
+"""The releases from `agents.common.version.OLDEST` on."""
 MOVE_LIMIT_S = 10.0
 """A planned move takes about a second. Without an answer for so long, the service was lost and recovered."""
 
@@ -144,11 +145,6 @@ def unpack(made: LabCluster, release: str) -> Path:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
     subprocess.run(["tar", "-xC", folder], input=packed.stdout, check=True)
-    if release in RELEASES[:2]:
-        shutil.copy(STORED / "sitecustomize.py", folder)
-    if (folder / "crm/warm").exists():  # The checkout's commands import this module if no warm process answers.
-        (folder / "crm/shell/forkserver").mkdir()
-        (folder / "crm/shell/forkserver/commands.py").write_text("from crm.warm.commands import main\n")
     return folder
 
 

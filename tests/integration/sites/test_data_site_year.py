@@ -28,13 +28,13 @@ def test_a_site_tells_the_truth_through_a_deployment_a_switchover_a_shutdown_and
         assert {("service-down", "problem"), ("several", "resolved")} <= told, "the crash ends with one message"
 
 
-@pytest.mark.needs("commit:f46240c8")
+@pytest.mark.needs("commit:ac50b573")
 def test_a_site_of_the_last_release_upgrades_with_an_open_alert_and_set_aside_files():
     """Mounts in each node cover the checkout with the release's code. So all its programs run that."""
     each_package = f"cd {ROOT}; for name in crm messaging agents fencing; do"
 
     def prepare(lab):
-        code = unpack(lab, "f46240c8")
+        code = unpack(lab, "ac50b573")
         for node in lab.lab.nodes:
             sh(lab, node, f"{each_package} mount --bind {code}/$name $name; done")
 
@@ -51,22 +51,19 @@ def test_a_site_of_the_last_release_upgrades_with_an_open_alert_and_set_aside_fi
 
         sh(lab, lab.other(home), "echo by hand > /srv/shop/note")
         sh(lab, home, "crm --force configure primitive absent systemd:absent")
-        lab.wait(lambda: told("data-kept-aside") and told("service-down"), "0.4.0 tells nothing", 300)
-        before, older_until = told("service-down"), 0.0
+        lab.wait(lambda: told("data-kept-aside") and told("service-down"), "0.6.0 tells nothing", 300)
+        before = told("service-down")
         for node in (lab.other(home), home):
             sh(lab, node, f"crm --wait node standby {node}; crm cluster stop")
-            older_until = time.time()
             sh(lab, node, f"{each_package} umount --lazy $name; done; crm cluster start")
             lab.wait_formed()
             sh(lab, node, f"crm --wait node online {node}")
             safe = 'crm status --json | grep -c \'"progress": "\\(current\\|follows\\)\' || true'
             lab.wait(lambda node=node, safe=safe: sh(lab, node, safe).strip() == "3", f"{node} does not catch up", 300)
-            assert ("0.4.0" in sh(lab, node, "crm status || true")) == (node != home)
+            assert ("0.6.0" in sh(lab, node, "crm status || true")) == (node != home)
         assert not lab.fenced_since(0)
         assert told("service-down") == before
-        # A DC of 0.4.0 takes the silence of a node in standby for a repair. The new version tells of the files again.
-        lab.wait(lambda: told("data-kept-aside")[-1].state == "problem", "the files are forgotten", 300)
-        assert all(each.at < older_until for each in told("data-kept-aside") if each.state != "problem")
+        assert {each.state for each in told("data-kept-aside")} == {"problem"}
         sh(lab, home, "crm --wait resource stop absent; crm configure delete absent")
         sh(lab, home, "crm files restore shop --aside; crm resource renew-defaults")
         assert sh(lab, site.holder("shop"), "cat /srv/shop/note").strip() == "by hand"

@@ -1,4 +1,4 @@
-"""An upgrade in maintenance restarts no service. Meanwhile the gate refuses what an older node does not know."""
+"""An upgrade in maintenance restarts no service. Afterwards the keepers are replaced."""
 
 import pytest
 from data_faults import folders
@@ -8,33 +8,33 @@ from data_faults.trial import Recovery, Trial
 from test_data_faults import survives
 from test_earlier_version import start_earlier, stop, unpack
 
+RELEASE = "ac50b573"
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.extended,
-    pytest.mark.needs("root", "namespaces", "nft"),
+    pytest.mark.needs("root", "namespaces", "nft", f"commit:{RELEASE}"),
     pytest.mark.timeout(1500),
 ]
-NEW = {"postgresql": "database set db work_mem=9MB", "mariadb": "resource param db set certificate_names n1=n1"}
 
 
-def case(name, release, *needs):
-    return pytest.param(name, release, id=name, marks=pytest.mark.needs(f"commit:{release}", *needs))
+def case(name, *needs):
+    return pytest.param(name, id=name, marks=pytest.mark.needs(*needs))
 
 
 @pytest.mark.parametrize(
-    ("name", "release"),
+    "name",
     [
-        case("postgresql", "bf580aa2", "/usr/lib/postgresql"),
-        case("mariadb", "a04808ec", "mariadbd", "mariadb-backup"),
-        case("folders", "a04808ec", "rsync"),
+        case("postgresql", "/usr/lib/postgresql"),
+        case("mariadb", "mariadbd", "mariadb-backup"),
+        case("folders", "rsync"),
     ],
 )
-def test_the_services_run_on_and_get_new_keepers(name, release):
+def test_the_services_run_on_and_get_new_keepers(name):
     service, kind = (folders.SERVICE, folders.FolderTrial) if name == "folders" else (SERVICES[name], Trial)
     running = {}
 
     def set_up(lab):
-        code = unpack(lab, release)
+        code = unpack(lab, RELEASE)
         stop(lab)
         running.update({node: start_earlier(lab, node) for node in lab.lab.nodes})
         lab.wait_formed()
@@ -67,24 +67,21 @@ def test_the_services_run_on_and_get_new_keepers(name, release):
         lab.crm(new, "--force", "maintenance", "on")
         leave(new)
         come_back(new)
-        assert name not in NEW or f"but {old} has 0." in said(new, NEW[name])
+        assert "Mixed versions" in said(new, "status")
         leave(old)
-        assert name not in NEW or "when it last answered" in said(new, NEW[name])
         come_back(old)
 
         lab.wait(lambda: said(new, "status").count("older than its package") >= 2, "the keepers are not shown")
         assert "would not start a new keeper" in said(new, "cluster renew-keepers")
         lab.crm(new, "maintenance", "off")
         lab.wait_idle(new)
-        if name == "postgresql":
-            assert "renew-keepers" in said(new, f"--force database copy db {new}")
         for node in (new, old):
             assert "has a new keeper" in said(node, "cluster renew-keepers")
             assert "/earlier " not in sh(lab, node, "pgrep -af 'agents.*keepe[r]'")
         assert "older than its package" not in said(new, "status")
         assert "promote_0" not in sh(lab, new, "cibadmin -Q -o status"), "the history has begun with the upgrade"
         if name == "postgresql":
-            lab.crm(new, "--wait", *NEW[name].split())
+            lab.crm(new, "--wait", "database", "set", "db", "work_mem=9MB")
         survives(site, "served", kind)
         assert servers() == before
         assert Recovery(site).primary() == old and not lab.fenced_since(0)

@@ -8,7 +8,7 @@ from data_faults.trial import Recovery, Trial
 from test_data_faults import survives
 from test_earlier_version import start_earlier, stop, unpack
 
-RELEASE = "a04808ec"
+RELEASE = "ac50b573"
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.extended,
