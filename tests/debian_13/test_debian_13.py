@@ -1,6 +1,6 @@
 """Debian 13, with Python 3.13, Pacemaker 3.0, pcs 0.12, crmsh 5 and resource-agents 4.16: `make test-debian-13`.
 
-The packages are built inside the machine, which has no compiler.
+The packages for a system's Python are built inside the machine, which has no compiler.
 """
 
 import shutil
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from debian_package import ROOT
+from debian_package import FETCHED_PYTHON, ROOT, built, fetch_python
 from systemd_lan import Server, lan
 from test_pacemakers_place import (
     APT,
@@ -26,7 +26,7 @@ from test_pacemakers_place import (
 SYSTEM = Path("/var/cache/vigil/debian-13")
 pytestmark = [pytest.mark.extended, pytest.mark.needs("systemd", str(SYSTEM), "commit:HEAD"), pytest.mark.timeout(1800)]
 
-BUILD = "cd source; SITE=no PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels BUILD_PYTHON=python3 PYTHONPATH=$(echo /usr/share/python-wheels/pip-*)"
+BUILD = "cd source; SITE=no PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels BUILD_PYTHON=/root/tools/bin/python"
 DESCRIBE_ALL = """
 from agents.types import AgentId
 from crm.admin.editing.catalogue import Installed
@@ -60,15 +60,13 @@ MORE = {
 
 @pytest.fixture(scope="module")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return a folder with the libraries for Python 3.13. The machine has no network."""
+    """Return a folder with the libraries. The machine has no network."""
     folder = tmp_path_factory.mktemp("wheels")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     wanted = [*project["project"]["dependencies"], *project["build-system"]["requires"]]
     wanted += [each for extra in ("aws", "hetzner") for each in project["project"]["optional-dependencies"][extra]]
-    options = ["--python-version=3.13", "--only-binary=:all:", "-c", ROOT / "constraints.txt", "-d", folder]
-    # pip chooses among the constraints by the Python that runs it. Debian 12's gets the same ones as Debian 13's.
-    pip = [sys.executable, "-m", "pip", "--python", "/usr/bin/python3"]
-    subprocess.run([*pip, "download", "--quiet", *options, *wanted], check=True)
+    options = ["--only-binary=:all:", "-c", ROOT / "constraints.txt", "-d", folder]
+    subprocess.run([sys.executable, "-m", "pip", "download", "--quiet", *options, *wanted], check=True)
     return folder
 
 
@@ -84,13 +82,19 @@ def server(tmp_path_factory: pytest.TempPathFactory, wheels: Path) -> Iterator[S
         yield made
 
 
+def add_python(server: Server) -> None:
+    fetch_python(server.path("/"))
+    typed(server, f"{FETCHED_PYTHON} -m venv /root/tools")
+
+
 def build(server: Server, line: str) -> None:
     """Run a line in the copy of the checkout. On a busy host it takes longer than `typed` waits."""
     subprocess.run(server.command(*PLAIN_SHELL, f"{BUILD} {line}"), check=True)
 
 
-def test_vigil_takes_the_place_of_pacemaker_3(server: Server) -> None:
-    build(server, "install/deb/build; cp dist/*.deb /opt/*.deb /root")
+def test_vigil_takes_the_place_of_pacemaker_3(server: Server, tmp_path_factory: pytest.TempPathFactory) -> None:
+    shutil.copy(built(tmp_path_factory), server.path("/root"))
+    typed(server, "cp /opt/*.deb /root")
     there_and_back(server, CLIENTS | MORE)
     typed(server, f"dpkg --purge vigil; {APT} install ./vigil_*.deb ./vigil-pacemaker_*.deb")
     assert "Vigil" in typed(server, "/usr/sbin/pacemakerd --version")
@@ -98,15 +102,25 @@ def test_vigil_takes_the_place_of_pacemaker_3(server: Server) -> None:
     assert typed(server, "find /usr/sbin /etc/systemd -name '*vigil*' -o -lname '*vigil*'") == ""
 
 
+def test_the_deb_for_the_systems_python_needs_python_3_15(server: Server) -> None:
+    assert "/usr/bin/python3 is Python 3.13" in shell(server, f"{BUILD} install/deb/build").stderr
+    add_python(server)
+    build(server, f"PACKAGE_PYTHON={FETCHED_PYTHON} install/deb/build")
+    assert typed(server, "dpkg-deb --field source/dist/vigil_*.deb Depends").startswith("python3.15,")
+    typed(server, "dpkg -i --ignore-depends=python3.15 source/dist/vigil_*.deb")
+    assert "Remedy:" in typed(server, "vigil help no-quorum")
+
+
 def test_rpm_builds_installs_upgrades_and_removes_the_packages(server: Server) -> None:
     """This shows that the spec and its scripts work. Only a system of RPMs could resolve the dependencies."""
-    typed(server, f"{APT} remove pacemaker; cp /usr/bin/python3.13 /usr/bin/python3-other")
+    typed(server, f"{APT} remove pacemaker")
+    add_python(server)
     defines = "--define \"checkout $PWD\" --define '_binary_payload w1.zstdio'"
-    build(server, f"PACKAGE_PYTHON=/usr/bin/python3-other rpmbuild -bb {defines} install/rpm/vigil.spec")
+    build(server, f"PACKAGE_PYTHON={FETCHED_PYTHON} rpmbuild -bb {defines} install/rpm/vigil.spec")
     both = "rpmbuild/RPMS/*/*.rpm"
     required = typed(server, f"rpm -qp --requires {both}").split()
-    assert [each for each in required if "python" in each] == ["/usr/bin/python3-other"]
+    assert [each for each in required if "python" in each] == [FETCHED_PYTHON]
     assert "scriptlet failed" not in shell(server, f"rpm -i --nodeps {both}").stderr
-    assert typed(server, "readlink -f /usr/lib/vigil/bin/python3") == "/usr/bin/python3-other\n"
+    assert typed(server, "readlink -f /usr/lib/vigil/bin/python3") == f"{FETCHED_PYTHON}\n"
     assert "Vigil" in typed(server, "/usr/sbin/pacemakerd --version")
     other_daemons_follow_the_package(server, f"rpm --reinstall --nodeps {both}", "rpm -e vigil vigil-pacemaker")

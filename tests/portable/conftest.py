@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from debian_package import ROOT
 
-EARLIER = "bf580aa2"
-"""The last release whose packages needed the system's Python."""
+EARLIER = "ac50b573"
+"""Release 0.6.0. The tests build it for Debian 12's Python, so an upgrade also changes the Python."""
 
 
 @pytest.fixture(scope="session")
@@ -34,6 +34,6 @@ def earlier(tmp_path_factory: pytest.TempPathFactory) -> Path:
         mv dist {folder}
     """
     if not folder.exists():
-        environment = {**os.environ, "PIP_PYTHON": sys.executable}
+        environment = {**os.environ, "BUILD_PYTHON": sys.executable, "SITE": "no"}
         subprocess.run(["sh", "-ec", build, ROOT], cwd=tmp_path_factory.mktemp("earlier"), env=environment, check=True)
     return folder

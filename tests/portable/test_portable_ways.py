@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from debian_package import ROOT
+from debian_package import FETCHED_PYTHON, ROOT, fetch_python
 from plain_servers import (
     MARKS,
     ROOTS,
@@ -89,14 +89,14 @@ def test_the_tarball_is_installed_upgraded_and_removed(dist: Path, tmp_path: Pat
 
 
 def test_pipx_gets_the_units_and_the_package_takes_its_place(dist: Path, tmp_path: Path) -> None:
-    pip = [sys.executable, "-m", "pip", "--python", "/usr/bin/python3"]  # The server has Debian 12's Python.
-    wheel = [*pip, "wheel", "--quiet", "-c", "constraints.txt", "-w", tmp_path / "wheels"]
-    subprocess.run([*wheel, "."], cwd=ROOT, check=True)
+    wheel = [sys.executable, "-m", "pip", "wheel", "--quiet", "-c", "constraints.txt", "-w", tmp_path / "wheels"]
+    subprocess.run([*wheel, ".", "pip", "pipx"], cwd=ROOT, check=True)
     with single(tmp_path, ROOTS[12]) as server:
         shutil.copytree(tmp_path / "wheels", server.path("/root/wheels"))
-        apt(server, "install pipx")
-        offline = "PIP_NO_INDEX=1 PIP_FIND_LINKS='/root/wheels /usr/share/python-wheels'"
-        slowly(server, f"{offline} PIPX_HOME=/opt/pipx pipx install wheels/vigil-*.whl")
+        fetch_python(server.path("/"))
+        offline = "PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels"
+        slowly(server, f"{FETCHED_PYTHON} -m venv /opt/tools; {offline} /opt/tools/bin/pip install pipx")
+        slowly(server, f"{offline} PIPX_HOME=/opt/pipx /opt/tools/bin/pipx install wheels/vigil-*.whl")
         typed(server, ".local/bin/crm cluster init --name shop --node alpha=10.0.0.1")  # It writes a unit of its own.
         assert "crm cluster restart" in shell(server, ".local/bin/crm cluster install").stderr
         assert missing_of_the_deb(server, dist) == []
