@@ -16,7 +16,7 @@ from agents.storage.mirror.ledger import Ledger
 from crm.health.availability import record
 from crm.health.availability.record import Evidence
 
-STORED = Path(__file__).resolve().parents[1] / "releases/stored"
+STORED = Path(__file__).resolve().parents[1] / "stored"
 
 
 def test_the_availability_of_0_2_0():
