@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from agents.common.version import OLDEST, VERSION
+from crm.shell.installation import machine, placing
 
 SCRIPT = Path(__file__).resolve().parents[2] / "install/scripts/before-upgrade"
 SYSTEMCTL = """#!/bin/sh
@@ -145,3 +146,16 @@ def test_a_single_node_and_a_new_machine_meet_no_older_node(node):
     for name in ("var/lib/vigil/cib/cib.xml", "etc/vigil/vigil.toml"):
         (node.root / name).unlink()
         assert not node.upgrade()
+
+
+def test_after_pip_the_installation_refuses_before_it_places_a_file(node, monkeypatch):
+    node.set_releases(n1=OLDEST, n2="0.5.0")
+    monkeypatch.setenv("DPKG_ROOT", str(node.root))
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(machine, "SYSTEM_PATH", f"{node.root}/bin:{os.defpath}")
+    monkeypatch.setattr(machine, "STAMP", node.root / "stamp")
+    monkeypatch.setattr(machine, "is_packaged", lambda: False)
+    monkeypatch.setattr(machine, "check", lambda _: None)
+    monkeypatch.setattr(placing, "place", lambda *_: pytest.fail("the installation goes on"))
+    with pytest.raises(placing.InstallationError, match=r"(?s)^a running cluster .*n2 had Vigil 0\.5\.0.*with pip"):
+        machine.install(machine.this_installation())

@@ -70,13 +70,16 @@ def install(installation: Installation) -> list[str]:
         stamp = (
             f"{installation.bin} {(installation.modules / 'agents/common/version.py').stat().st_ctime_ns}\n".encode()
         )
+        is_new = not STAMP.exists() or STAMP.read_bytes() != stamp
+        if is_new:
+            _refuse_older_releases(installation)
         kept = placing.place(layout.files(installation), RECORD)
         if DAEMON.resolve() != (installation.bin / DAEMON.name).resolve():
             raise InstallationError(f"{DAEMON} belongs to another installation: remove it, and repeat this command")
         Path("/etc/vigil").mkdir(mode=0o755, exist_ok=True)
         warnings = [*map(_was_kept, kept), *_script("choose-pam"), *_script("after-install")]
         _run("sync", "--file-system", "/usr", "/etc")
-        if not STAMP.exists() or STAMP.read_bytes() != stamp:
+        if is_new:
             if _node_runs():
                 warnings.append("vigild runs on with the code that it has loaded; to restart it:  crm cluster restart")
             warnings += _script("after-upgrade")
@@ -96,6 +99,17 @@ def remove() -> list[str]:
         warnings += map(_was_kept, placing.place({}, RECORD))
         _systemctl("daemon-reload")
         return warnings
+
+
+def _refuse_older_releases(installation: Installation) -> None:
+    """Raise InstallationError if a node or a keeper is too old to run beside this version."""
+    try:
+        _run("sh", str(installation.data / "scripts/before-upgrade"), "releases")
+    except InstallationError as error:
+        refusal = str(error).removeprefix("sh failed: ").removeprefix("ERROR: ")
+        raise InstallationError(
+            f"{refusal}\npip has already replaced the programs. Unless the cluster is stopped, go back with pip now."
+        ) from None
 
 
 def _was_kept(path: Path) -> str:
