@@ -97,6 +97,7 @@ class Code(StrEnum):
     CRM_CRASHING = "crm-crashing"
     MIXED_VERSIONS = "mixed-versions"
     OLDER_KEEPER = "older-keeper"
+    UNSUPPORTED_VERSION = "unsupported-version"
     UPDATE_RUNNING = "update-running"
     UPDATE_STOPPED = "update-stopped"
 
@@ -260,6 +261,7 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.CRM_CRASHING: _node(Evidence.NODE),
     Code.MIXED_VERSIONS: _ordered(Impact.OTHER),
     Code.OLDER_KEEPER: Row(Impact.OTHER, Heading.WORK, Evidence.NODE, incidental=True),
+    Code.UNSUPPORTED_VERSION: _failover(Evidence.MEMBER),
     Code.UPDATE_RUNNING: _ordered(Impact.OTHER),
     Code.UPDATE_STOPPED: Row(Impact.OTHER, Heading.WORK),
     # fencing

@@ -4,6 +4,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from agents.common.version import OLDEST
 from crm.admin.commands.cluster import EndMaintenance
 from crm.admin.commands.nodes import ConfirmOff, Online, Ready
 from crm.admin.commands.resources import Cleanup
@@ -15,6 +16,7 @@ from crm.admin.verbs.version_gate import RENEW, VersionGate
 from crm.cib.records import slow_stops
 from crm.cib.validation.member_names import misnamed
 from crm.cib.windows import Scope, windows
+from crm.config.releases import is_older
 from crm.health.codes import ROWS, Code
 from crm.health.finding import Finding, worst_first
 from crm.health.remedy import Remedy, Step
@@ -106,7 +108,8 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     if about.get("unsafe"):
         found.append(Finding(Code.FENCING_REQUIRED, Level.ERROR, "", f"Not safe: {about['unsafe']}.", _ENABLE_FENCING))
     found.extend(_versions(about.get("controller") or {}, about.get("releases") or {}))
-    found.extend(_older_keepers(VersionGate.of(about)))
+    gate = VersionGate.of(about)
+    found.extend((*_older_keepers(gate), *_unsupported(gate)))
     found.extend(_cib(about.get("cib") or {}))
     found.extend(given_reason(state))
     found.extend(earlier_reasons(state, about))
@@ -135,6 +138,28 @@ def _versions(controller: Mapping[str, Any], releases: Mapping[str, str]) -> lis
         text = f"Mixed versions: an upgrade is under way ({each})."
         found.append(Finding(Code.MIXED_VERSIONS, Level.NOTICE, "", text, Step("Upgrade the other nodes soon.")))
     return found
+
+
+def _unsupported(gate: VersionGate) -> list[Finding]:
+    """Report the members and keepers before `OLDEST`. Their feature set is ours, so the join has let them in."""
+    running = [(node, "", gate.nodes[node]) for node in sorted(gate.present)]
+    running += [(node, name, its) for name, nodes in gate.older_keepers.items() for node, its in nodes.items()]
+    return [
+        Finding(
+            Code.UNSUPPORTED_VERSION,
+            Level.ERROR,
+            node,
+            f"{f'The keeper of {resource} on ' if resource else ''}{node} runs a Vigil before {OLDEST}, "
+            "which this version may misunderstand.",
+            Step(f"Replace it on {node}", RENEW, node=node)
+            if resource
+            else Step(f"Stop {node}, and upgrade it", "crm cluster stop", node=node),
+            node=node,
+            item=resource,
+        )
+        for node, resource, release in running
+        if is_older(release, OLDEST)
+    ]
 
 
 def _older_keepers(gate: VersionGate) -> list[Finding]:

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from agents.common.version import VERSION
+from agents.common.version import OLDEST, VERSION
 from agents.keeper import facts
 from crm.admin.commands.costs import Kind
 from crm.admin.editing.configuration import Configuration, Mode
@@ -20,6 +20,7 @@ from crm.cib import xml
 from crm.config import releases
 from crm.daemon.controller import member_releases
 from crm.forecast.review import problems
+from crm.health.finding import Level
 from crm.health.status import notices
 from crm.shell import main
 
@@ -201,3 +202,14 @@ def test_an_older_keeper_has_one_finding():
     about = {"releases": {"n1": VERSION}, "older_keepers": {"db": {"n1": "0.6.0"}}}
     found = notices.read(state_in(xml.parse(b"<cib><configuration/><status/></cib>")), about, quorate=True, live=True)
     assert [(each.subject, each.item) for each in found if each.code == "older-keeper"] == [("n1", "db")]
+
+
+def test_a_member_or_a_keeper_before_the_oldest_release_is_an_error():
+    about = {
+        "releases": {"n1": VERSION, "n2": OLDEST, "n3": "0.5.0"},
+        "last_releases": {"off": "0.5.0"},
+        "older_keepers": {"db": {"n1": OLDEST, "n2": "0.5.0"}},
+    }
+    found = notices.read(state_in(xml.parse(b"<cib><configuration/><status/></cib>")), about, quorate=True, live=True)
+    told = {(each.subject, each.item, each.severity) for each in found if each.code == "unsupported-version"}
+    assert told == {("n3", "", Level.ERROR), ("n2", "db", Level.ERROR)}
