@@ -7,13 +7,14 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
 from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.cib import addresses
 from crm.cib.records import drills
 from crm.cib.records.drills import Visited
@@ -47,7 +48,7 @@ def is_small(status: ClusterStatus) -> bool:
 class Assessor:
     """`about`: the answer of the API's `status`."""
 
-    def __init__(self, status: ClusterStatus, cib: _Element, about: Mapping[str, Any]) -> None:
+    def __init__(self, status: ClusterStatus, cib: _Element, about: StatusAnswer) -> None:
         self._status, self._cib, self._about = status, cib, about
         self._known = {each.id: each for each in services(status)}
         self._state = state_in(cib)

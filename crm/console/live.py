@@ -25,6 +25,7 @@ from agents.common.ipc.errors import ApiError
 from agents.common.process.garbage import without_collection
 from crm.admin.verbs.target import Target
 from crm.admin.verbs.tickets import Ticket, tickets_in
+from crm.api.status_answer import StatusAnswer
 from crm.cib import addresses, xml
 from crm.cib.windows import Window, windows
 from crm.health.status.headline import Headline, Health, headline
@@ -117,7 +118,7 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
     """
     is_small = known is not None and len(names) <= MAX_CHANGED and not has_reasons(known.status)
     names = sorted(names) if is_small else []
-    overview = await client.call("status")
+    overview = StatusAnswer.decode(await client.call("status"))
     brief = await client.call("cib.brief", resources=names)
     writes = None if brief.get("writes") is None else frozenset(brief["writes"])
 

@@ -23,6 +23,7 @@ from crm.cib import xml
 from crm.workflows.steps import table as node_steps
 lazy from crm.admin.verbs.documents import FileTarget
 lazy from crm.admin.verbs.problems import VerbError
+lazy from crm.api.status_answer import StatusAnswer
 lazy from crm.health.status import own_network
 
 CIB_FILE: Final = "CIB_file"
@@ -140,14 +141,14 @@ class LiveSession:
         print(f"WARNING: {item['message']}", file=sys.stderr)
         self.unsaved = self.unsaved or item["code"] == errors.UNSAVED
 
-    def overview(self) -> dict[str, Any]:
+    def overview(self) -> StatusAnswer:
         """Return the API's `status`. If this node is the only member, `own_network` has the problem of its network."""
-        about: dict[str, Any] = self.call("status")
-        alone = len((about.get("view") or {}).get("members") or ()) == 1 < len(about.get("nodes") or ())
-        if alone and not self.remote and not about.get("restricted"):
+        about = StatusAnswer.ask(self)
+        alone = len(about.members) == 1 < len(about.nodes)
+        if alone and not self.remote and not about.restricted:
             # The status is most needed when something does not answer.
             with suppress(ApiError):
-                about["own_network"] = own_network.look(self.call("messaging.query", name="links")["links"])
+                return about.changed(own_network=own_network.look(self.call("messaging.query", name="links")["links"]))
         return about
 
     def subscribe(self, method: str, **parameters: Any) -> Iterator[Any]:

@@ -45,6 +45,7 @@ from crm.admin.verbs.report_secrets import ReportSecrets
 from crm.admin.verbs.secrets import referred_to, value_of
 from crm.admin.verbs.target import Target, query, read
 from crm.api.client import DEFAULT_RUN_DIR
+from crm.api.status_answer import StatusAnswer
 from crm.cib import claims, xml
 from crm.cib.settings import Reader
 
@@ -181,11 +182,11 @@ def _learn_stashed(target: Target, report: _Report) -> None:
 def _others(target: Target) -> list[str]:
     """Return the names of the other members. Empty for a file, and if the daemon does not answer."""
     try:
-        status = target.call("status")
+        status = StatusAnswer.ask(target)
     except ApiError:
         return []
-    nodes = status.get("nodes") or ()
-    return [each["name"] for each in nodes if each.get("member") and each["name"] != status.get("node")]
+    nodes = status.nodes
+    return [each.name for each in nodes if each.member and each.name != status.node]
 
 
 def _files_of(target: Target, node: str, report: _Report) -> None:

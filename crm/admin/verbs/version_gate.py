@@ -7,9 +7,10 @@ the release is not known, the lack is not `certain`, and only worth a warning: a
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from crm.admin.verbs.problems import UNSUPPORTED, VerbError
+from crm.api.status_answer import StatusAnswer
 from crm.config import releases
 lazy from crm.admin.verbs.target import Target
 
@@ -37,10 +38,10 @@ class VersionGate:
     older_keepers: Mapping[str, Mapping[str, str]]
 
     @classmethod
-    def of(cls, status: Mapping[str, Any]) -> VersionGate:
+    def of(cls, status: StatusAnswer) -> VersionGate:
         """Return the gate for an answer of `status`."""
-        told = status.get("releases", {})
-        return cls({**status.get("last_releases", {}), **told}, frozenset(told), status.get("older_keepers", {}))
+        told = status.releases
+        return cls({**status.last_releases, **told}, frozenset(told), status.older_keepers)
 
     def lacks(self, feature: str, nodes: Iterable[str], keeper: str = "") -> Iterator[Lack]:
         """Yield the nodes that do not surely know a feature. `keeper`: the resource whose keepers need it."""
@@ -58,7 +59,7 @@ class VersionGate:
 
 
 def ask(target: Target) -> VersionGate:
-    return VersionGate.of(target.call("status"))
+    return VersionGate.of(StatusAnswer.ask(target))
 
 
 def require(target: Target, order: str, resource: str, nodes: Iterable[str]) -> None:

@@ -11,6 +11,7 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import UTILIZATION, Reader
@@ -94,8 +95,8 @@ def _machine(target: Target, node: NodeStatus) -> dict[str, Any]:
     if node.kind not in ("", "member"):
         return found
     try:
-        about = target.call("status")
-        found["version"] = {**about.get("last_releases", {}), **about.get("releases", {})}.get(node.name, "")
+        about = StatusAnswer.ask(target)
+        found["version"] = {**about.last_releases, **about.releases}.get(node.name, "")
         found |= target.call("node.machine", node=node.name)
     except ApiError as error:
         found["problem"] = error.message

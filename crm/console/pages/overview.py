@@ -11,6 +11,7 @@ from crm.admin.commands.nodes import Online
 from crm.admin.commands.resources import start
 from crm.admin.verbs import quorum
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import FenceRequest, StatusAnswer
 from crm.console.assessor import Assessor, Deaths, among, is_small
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
@@ -20,7 +21,7 @@ from crm.health.finding import Finding
 from crm.health.remedy import Step
 from crm.health.row import Health
 from crm.health.status.headline import Headline
-from crm.health.status.model import ClusterStatus, Fencing
+from crm.health.status.model import ClusterStatus
 from crm.health.status.services import FENCING, MAX_NAMED, everything, health, leaves
 from crm.health.status.services import services as all_services
 from crm.health.status.standby import AFTER_A_FAILURE
@@ -60,7 +61,7 @@ class TieBreaker:
     answers: Mapping[str, bool]
 
 
-def lately(status: ClusterStatus) -> tuple[Fencing, ...]:
+def lately(status: ClusterStatus) -> tuple[FenceRequest, ...]:
     """Return the last fencing of each node that was fenced recently (`LATELY_S`)."""
     found = {each.target: each for each in status.fencing if each.outcome == "done" and each.action != "on"}
     return tuple(each for each in found.values() if each.ended > status.now - LATELY_S)
@@ -215,7 +216,7 @@ class Overview:
         try:
             if not (names and is_small(status)):
                 return dict.fromkeys(names, _ON_ITS_PAGE)
-            about = target.call("status")
+            about = StatusAnswer.ask(target)
             assessor = Assessor(status, cib := read(target), about)
         except ApiError:  # The rest of the page is still true.
             return dict.fromkeys(names, _ON_ITS_PAGE)

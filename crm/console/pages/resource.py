@@ -16,6 +16,7 @@ from crm.admin.verbs.replicas import kept_files
 from crm.admin.verbs.resources import Record, history, state_in
 from crm.admin.verbs.target import Target
 from crm.admin.verbs.target import read as whole
+from crm.api.status_answer import StatusAnswer
 from crm.console import history_pages, plain_events
 from crm.console.assessor import Deaths
 from crm.console.changes import Change, Changes
@@ -75,7 +76,7 @@ class Answer:
 
 def answer(cib: etree._Element, name: str, target: Target | None = None) -> Answer:
     """Return the answer of `crm why`. `target`: the cluster, which knows the author of each setting."""
-    about = target.call("status") if target is not None else None
+    about = StatusAnswer.ask(target) if target is not None else None
     found = why(cib, int(time.time()), name, None, about, target)
     lines = [*(f"{each.text}." for each in found.waiting), *map(once, found.facts)]
     ways = None if found.ways is None else together([way.proposals for way in found.ways], repaired=bool(found.hints))

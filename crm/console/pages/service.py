@@ -8,6 +8,7 @@ from lxml.etree import _Element
 from agents.common import secrecy
 from agents.common.known_agents import Kind
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.console import service_summary
@@ -37,7 +38,7 @@ def parts(
 ) -> tuple[Health, Parts]:
     """Return the health for the headline, and the parts. A service whose clients are not tested gets no green tick."""
     status, view = snapshot.status, html.parts("service.parts.html")
-    assessor = Assessor(status, cib, target.call("status"))
+    assessor = Assessor(status, cib, StatusAnswer.ask(target))
     service = assessor.service(name)
     whole, nodes = service.whole, assessor.relied_on(service)
     writes = None if service.is_hidden else assessor.writes(whole)

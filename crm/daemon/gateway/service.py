@@ -25,6 +25,7 @@ from crm.api.aio import AsyncClient
 from crm.api.client import socket_path
 from crm.api.proto import cluster_pb2 as pb
 from crm.api.server import LOGIN
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.daemon.gateway import messages
 from crm.daemon.gateway.users import connect, user_of
@@ -256,7 +257,7 @@ async def _refusing(context: Any) -> AsyncIterator[None]:
 
 
 async def _status(client: AsyncClient) -> pb.Status:
-    overview = await client.call("status")
+    overview = StatusAnswer.decode(await client.call("status"))
     text = (await client.call("cib.query"))["xml"]
 
     def understood() -> pb.Status:

@@ -197,10 +197,13 @@ def _decide_part(document: bytes, epoch_s: int, standing: IncrementalScheduler) 
 def describe(document: bytes, epoch_s: int, documents: Documents) -> tuple[int, bytes]:
     """Return the metrics of the cluster in this state, as text. Every exception becomes an answer, as in `decide`."""
     try:
+        from crm.api.status_answer import StatusAnswer
         from crm.health.metrics import exposition, health
 
         cib, _, overview = document.partition(b"\0")  # The daemon's status may follow, as JSON.
-        families = health.with_cluster(documents.read(cib), json.loads(overview) if overview else None, epoch_s)
+        families = health.with_cluster(
+            documents.read(cib), StatusAnswer.decode(json.loads(overview)) if overview else None, epoch_s
+        )
         return OK, exposition.render(families).encode()
     except Exception as error:
         return _failed(error)
@@ -212,13 +215,14 @@ def survey(question: bytes, epoch_s: int, documents: Documents) -> tuple[int, by
     The question has the CIB, a zero byte and the daemon's status.
     """
     try:
+        from crm.api.status_answer import StatusAnswer
         from crm.health.alerts.selection import picture_of
         from crm.health.finding import Identity
 
         cib, _, overview = question.partition(b"\0")
         about = json.loads(overview)
         told = [Identity(*each) for each in about.get("incidents", ())]
-        return OK, picture_of(documents.read(cib), about, epoch_s, told).encode()
+        return OK, picture_of(documents.read(cib), StatusAnswer.decode(about), epoch_s, told).encode()
     except Exception as error:
         return _failed(error)
 

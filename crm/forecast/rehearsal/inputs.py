@@ -1,9 +1,7 @@
 """Collect the data for a rehearsal. The shell, the console and the simulator all begin here."""
 
 import time
-from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from lxml.etree import _Element
 
@@ -14,6 +12,7 @@ from crm.admin.verbs.fence.fence_survey import survey
 from crm.admin.verbs.replicas import replication
 from crm.admin.verbs.resources import state_in, state_of
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import acceptances, node_faults
 from crm.forecast.rehearsal import assumed
 from crm.forecast.rehearsal.fault_simulation import Times, recorded
@@ -36,7 +35,7 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False, ask_devic
     standing, names = quorum.standing(answer)
     watchdogs = quorum.messaging(target, "watchdog")
     votes = Votes({name: number for number, name in names.items()}, standing, resets=bool(watchdogs["own"].get("open")))
-    unmet = (*_unfit_nodes(cib), *_apply_conditions(cib, target.call("status")))
+    unmet = (*_unfit_nodes(cib), *_apply_conditions(cib, StatusAnswer.ask(target)))
     return replace(
         _question(cib, votes, double),
         unmet=unmet,
@@ -54,9 +53,9 @@ def _unfit_nodes(cib: _Element) -> list[str]:
     return [each.cause for each in unfit.read(state_in(cib)) if each.severity is not Level.NOTICE]
 
 
-def _apply_conditions(cib: _Element, about: Mapping[str, Any]) -> tuple[str, ...]:
+def _apply_conditions(cib: _Element, about: StatusAnswer) -> tuple[str, ...]:
     """Keep each resource from the nodes that could not start it. Return sentences about all unmet conditions."""
-    if not about.get("conditions"):
+    if not about.conditions:
         return ()
     state = state_in(cib)
     results = Results(state, about)
@@ -71,7 +70,7 @@ def _apply_conditions(cib: _Element, about: Mapping[str, Any]) -> tuple[str, ...
 
 def _losses(target: Target) -> tuple[str, ...]:
     state, found = state_of(target), []
-    for each in (each for each in replication.read(state, target.call("status")) if each.primary):
+    for each in (each for each in replication.read(state, StatusAnswer.ask(target)) if each.primary):
         crash = f"{each.resource}: if {each.primary} crashes now, {each.node}"
         if each.lag_s is not None:
             found.append(f"{crash} can lack the files of the last {each.lag_s} s{each.lag_age}.")

@@ -25,6 +25,7 @@ from crm.admin.verbs.edit_costs import losses
 from crm.admin.verbs.nodes import spelled_in
 from crm.admin.verbs.replicas import catching_up, data_loss
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
 from crm.forecast.review import departure, left_behind, node_removal, problems, stays
@@ -132,7 +133,7 @@ class Review:
         if not starts or self.cluster is None:
             return ()
         try:
-            about = self.cluster.call("status")
+            about = StatusAnswer.ask(self.cluster)
         except ApiError:  # A file has no checks.
             return ()
         return tuple(

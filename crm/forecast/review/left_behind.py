@@ -8,6 +8,7 @@ from lxml.etree import _Element
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.policy.reasons.words import listed
 lazy from crm.forecast.review.plan import Step
 lazy from crm.health.status import left_behind
@@ -27,7 +28,7 @@ def of_steps(cib: _Element, steps: Iterable[Step], cluster: Target, *, fresh: bo
     nodes = sorted({origins[each] for each in units})
     try:
         yield from left_behind.catch_up(cluster, units, nodes if fresh else ())
-        writes = left_behind.Writes(state, cluster.call("status"), units)
+        writes = left_behind.Writes(state, StatusAnswer.ask(cluster), units)
     except ApiError:  # The user may not read the checks.
         return
     for name in units:

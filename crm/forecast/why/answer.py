@@ -10,7 +10,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import Any, Final
+from typing import Final
 
 from lxml.etree import _Element
 
@@ -18,6 +18,7 @@ from crm.admin.commands.cluster import ChangeTicket, UnblockQuorum
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs.target import Target
 from crm.admin.verbs.unmanaged import how_to_end
+from crm.api.status_answer import NO_DAEMON, StatusAnswer
 from crm.cib.settings import Reader
 from crm.forecast.why import needs
 from crm.forecast.why.candidates import Kind, Proposal
@@ -118,7 +119,7 @@ class _Question:
     now: int
     resource: str
     node: str | None
-    about: Mapping[str, Any]
+    about: StatusAnswer
 
     def explained(self, cib: _Element) -> _Explained:
         """Explain a CIB. Raise KeyError for an unknown resource or node."""
@@ -146,9 +147,9 @@ class _Explained:
     def lines(self) -> list[str]:
         return explain(self.explanation, self.rsc, self.node)
 
-    def repairs(self, about: Mapping[str, Any], blocking: Collection[tuple[str, str]] = ()) -> tuple[str, ...]:
+    def repairs(self, about: StatusAnswer, blocking: Collection[tuple[str, str]] = ()) -> tuple[str, ...]:
         """Return the repairs that a person must make. `blocking`: see `crm.forecast.why.repairs`."""
-        return tuple(repairs(self.explanation, self.rsc, self.node, str(about.get("node") or ""), blocking))
+        return tuple(repairs(self.explanation, self.rsc, self.node, about.node, blocking))
 
 
 def answer(
@@ -156,7 +157,7 @@ def answer(
     now: int,
     resource: str,
     node: str | None = None,
-    about: Mapping[str, Any] | None = None,
+    about: StatusAnswer | None = None,
     target: Target | None = None,
 ) -> Answer:
     """Explain where a resource runs, or why it does not, with what would help.
@@ -165,9 +166,9 @@ def answer(
     set what. Raise KeyError for an unknown resource or node.
     """
     part = connected(cib, resource, now)
-    question = _Question(cib, part, now, resource, node, about or {})
+    question = _Question(cib, part, now, resource, node, about or NO_DAEMON)
     found = question.explained(part)
-    if question.about.get("own_network"):
+    if question.about.own_network:
         return _alone(question, found.state)
     places = found.explanation.starts_elsewhere(found.rsc)
     if places and (waits := tuple(waiting.fencing(cib, found.state, question.about))):
@@ -207,7 +208,7 @@ def _last_copy(question: _Question, found: _Explained) -> Iterator[str]:
 
 def _fenced(question: _Question, found: _Explained) -> Iterator[str]:
     """Yield why living nodes were fenced, while they are offline. Their failures are no longer in the CIB."""
-    history = absence.history_in(question.about)
+    history = question.about.fencing.history
     for node in found.state.nodes if found.node is None else (found.node,):
         entry = absence.explanation(history, node.name, is_off=not (node.online or node.unclean))
         if entry and entry.device and entry.reason not in ("", *Silence):
@@ -252,8 +253,8 @@ def _without_command(question: _Question, found: _Explained) -> Answer:
     if question.node is None and (lonely := spare.of_service(found.state, found.rsc)) is not None:
         hints = (*hints, Step(lonely.cause), *lonely.remedy.splitlines())
     due = next((leaf for leaf in found.rsc.leaves() if found.explanation.to_start(leaf)), None)
-    if due is not None and question.about:
-        if (question.about.get("controller") or {}).get("state") != "S_IDLE":
+    if due is not None and question.about is not NO_DAEMON:
+        if question.about.controller.state != "S_IDLE":
             hints = (*hints, decide_again(due.config_id))
         else:
             # The answer comes from a new decision. The cluster's own one was made before there was room for the
@@ -289,7 +290,7 @@ def _with_commands(
         found = question.after(undone)
         commands = " and ".join(f"`{each.command}`" for each in undone)
         facts += [f"After {commands}:", *(f"  {line}" for line in found.lines())]
-    if question.about and not found.state.quorate:
+    if question.about is not NO_DAEMON and not found.state.quorate:
         unseen = [
             Way((Proposal(Kind.REPAIR, each.does, each.condition),))
             for each in waiting.read(question.cib, found.state, question.about, quorate=False)
@@ -311,7 +312,7 @@ def _background(question: _Question, state: ClusterState, proposals: Sequence[Pr
     """Yield what a user should know about quorum, tickets and lost nodes before typing one of the commands."""
     if proposals and not state.quorate and state.options.no_quorum_policy != "ignore":
         yield A_QUORUM
-        if question.about:
+        if question.about is not NO_DAEMON:
             yield BETWEEN
     if any(isinstance(each.does, ChangeTicket) and each.does.action == "grant" for each in proposals):
         yield A_TICKET

@@ -5,9 +5,9 @@ into another one. So its row names the evidence for a repair. Without that, its 
 no longer come, the incident is closed with the reason, and is not called resolved.
 """
 
-from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
+from crm.api.status_answer import StatusAnswer
 from crm.health.alerts.health_snapshot import Fate
 from crm.health.checks.results import Checked, Results
 from crm.health.finding import Identity
@@ -25,13 +25,13 @@ _WATCHED: Final = (Evidence.RESOURCE, Evidence.PROBE)
 class Observer:
     """What the cluster can see at one moment. `about`: the answer of the API's `status`."""
 
-    def __init__(self, state: ClusterState, status: ClusterStatus, about: Mapping[str, Any]) -> None:
+    def __init__(self, state: ClusterState, status: ClusterStatus, about: StatusAnswer) -> None:
         self._state, self._status, self._results = state, status, Results(state, about)
         self._nodes = {node.name for node in state.nodes}
         self._members = {node.name for node in state.nodes if not node.is_remote and not node.is_guest}
         self._online = {node.name for node in state.nodes if node.online and not node.unclean}
-        self._heard = {name for name, facts in about.get("member_facts", {}).items() if "unanswered" not in facts}
-        self._checking = about.get("conditions") or {}
+        self._heard = {name for name, facts in about.member_facts.items() if not facts.unanswered}
+        self._checking = about.conditions
         tops = {each.id: health(each) for each in wholes(status.resources)}
         self._health = {part: tops[top] for part, top in owners(status).items()}
 

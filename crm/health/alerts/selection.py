@@ -1,12 +1,13 @@
 """Selects from the verdict of health what a person has to hear. It runs in the policy worker, never in the daemon."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from lxml import etree
 
 from agents.runner.systemd.units import unit_name
+from crm.api.status_answer import NO_DAEMON, StatusAnswer
 from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.resolution import Observer
 from crm.health.checks.silences import Silence
@@ -41,10 +42,10 @@ _STATES: Final = {Health.GOOD: "up", Health.WARNING: "up", Health.DOWN: "down", 
 
 
 def picture_of(
-    cib: etree._Element, overview: Mapping[str, Any] | None, epoch_s: int, told: Sequence[Identity] = ()
+    cib: etree._Element, overview: StatusAnswer | None, epoch_s: int, told: Sequence[Identity] = ()
 ) -> HealthSnapshot:
     """Return the health of a CIB. `overview`: the answer of the API's `status`. `told`: the open incidents."""
-    state, about = unpack(cib, epoch_s), overview or {}
+    state, about = unpack(cib, epoch_s), overview or NO_DAEMON
     status = of_state(state, cib, overview)
     findings = {each.code: each for each in status.verdict.problems}
     if (lacking := findings.get(Code.NO_QUORUM)) is not None and lacking.severity == "error":
@@ -70,15 +71,15 @@ def picture_of(
     )
 
 
-def _silences(about: Mapping[str, Any]) -> Iterator[tuple[str, Silence]]:
-    for row in (row for each in (about.get("conditions") or {}).values() for row in each):
+def _silences(about: StatusAnswer) -> Iterator[tuple[str, Silence]]:
+    for row in (row for each in about.conditions.values() for row in each):
         if silence := Silence.of(row.get("silence", {})):
             yield row["subject"], silence
 
 
-def _awaited(about: Mapping[str, Any]) -> set[tuple[str, str]]:
+def _awaited(about: StatusAnswer) -> set[tuple[str, str]]:
     """Return the primitive and the node of each monitor that the DC waits for. Other operations show in the status."""
-    actions = (each.split() for each in (about.get("transition") or {}).get("in_flight") or ())
+    actions = (each.split() for each in about.in_flight)
     return {(words[0].rpartition("_monitor_")[0].partition(":")[0], words[-1]) for words in actions}
 
 

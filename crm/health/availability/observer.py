@@ -12,6 +12,7 @@ from typing import Any, Final
 from lxml.etree import _Element
 
 from agents.common.formats.replication_record import CONDITION, Condition
+from crm.api.status_answer import FenceRequest
 from crm.cib.history import NOT_RUNNING, HistoryEntry, is_plain_probe, rc_of, sorted_entries
 from crm.cib.records import lapses, node_faults
 from crm.core.controller import membership, properties, status
@@ -313,7 +314,7 @@ class AvailabilityObserver:
     def _explain_absence(self, node: str, now: Situation) -> Why:
         """Return why the history of a node is gone."""
         is_away = node in now.remotes or membership.is_off(now.document, node)
-        entry = absence.explanation(absence.read_history(now.fencings()), node, is_off=is_away)
+        entry = absence.explanation(map(FenceRequest.decode, now.fencings()), node, is_off=is_away)
         loss = self._losses.get(node)
         if entry is not None:
             text = ended_by(node, lost=loss is not None, by_hand=not entry.device)

@@ -14,6 +14,7 @@ from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
 from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_apart
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import CLOUD_ADDRESS, FOLDERS, VOLUME
+from crm.api.status_answer import StatusAnswer
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy import service_parts
@@ -66,10 +67,10 @@ class Found:
 class Results:
     """`about`: the answer of the API's `status`."""
 
-    def __init__(self, state: ClusterState, about: Mapping[str, Any]) -> None:
+    def __init__(self, state: ClusterState, about: StatusAnswer) -> None:
         self._state = state
         online = {node.name for node in state.nodes if node.online and not node.unclean}
-        rows = ((node, row) for node, each in (about.get("conditions") or {}).items() if node in online for row in each)
+        rows = ((node, row) for node, each in about.conditions.items() if node in online for row in each)
         self._results = {_checked(node, row): Result.of(row) for node, row in rows}
         self.checks = tuple(self._results)
 

@@ -1,11 +1,9 @@
 """Provide the verdict of health as metrics. It is the verdict of `crm status` on the same node."""
 
-from collections.abc import Mapping
-from typing import Any
-
 from lxml import etree
 
 from crm.admin.verbs.tickets import tickets_in
+from crm.api.status_answer import StatusAnswer
 from crm.health.metrics import pacemaker, services
 from crm.health.metrics.exposition import Family, gauge
 from crm.health.row import Health
@@ -13,7 +11,7 @@ from crm.health.status.read import of_state
 from crm.policy.state import unpack
 
 
-def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, epoch_s: int) -> list[Family]:
+def with_cluster(document: etree._Element, overview: StatusAnswer | None, epoch_s: int) -> list[Family]:
     """Return the metrics of the cluster and of its health. `overview`: the answer of the API's `status`."""
     state = unpack(document, epoch_s)
     status = of_state(state, document, overview, causes=False)

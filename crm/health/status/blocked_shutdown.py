@@ -5,11 +5,12 @@ fails. Any other cause shows as silence: the node is still there, and no operati
 that is under way is no finding, because its timeout ends it. The engine is asked only while a node is to be emptied.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from crm.admin.commands.resources import Cleanup
 from crm.admin.verbs.unmanaged import left_alone_on
+from crm.api.status_answer import StatusAnswer
 from crm.cib.history import read_entry
 from crm.health.codes import Code
 from crm.health.finding import Finding
@@ -32,7 +33,7 @@ _Cause = tuple[str, Remedy]
 """Sentences, and their remedy."""
 
 
-def read(state: ClusterState, about: Mapping[str, Any], fencings: Sequence[Finding]) -> Iterator[Finding]:
+def read(state: ClusterState, about: StatusAnswer, fencings: Sequence[Finding]) -> Iterator[Finding]:
     """Yield a notice for each cause that holds a node up.
 
     `about`: the daemon's report; empty for a file. `fencings`: the notices about nodes whose fencing does not succeed.
@@ -80,7 +81,7 @@ def _unstoppable(state: ClusterState, rsc: Primitive, node: Node) -> _Cause:
     return engine.why_restarts(engine.state.by_id[rsc.id])[0], why(rsc.config_id)
 
 
-def _silence(state: ClusterState, node: Node, about: Mapping[str, Any]) -> list[_Cause]:
+def _silence(state: ClusterState, node: Node, about: StatusAnswer) -> list[_Cause]:
     leaves = (rsc for rsc in state.all_resources if isinstance(rsc, Primitive))
     if any(rsc.pending_operation and rsc.pending_node is not None and rsc.pending_node.online for rsc in leaves):
         return []
@@ -90,8 +91,8 @@ def _silence(state: ClusterState, node: Node, about: Mapping[str, Any]) -> list[
     if state.now - since < SILENCE_S:
         return []
     text = f"No operation has run since {clock(since)}."
-    if not about.get("dc"):
+    if not about.dc:
         text += " There is no DC."
-    elif awaited := (about.get("transition") or {}).get("in_flight"):
+    elif awaited := about.in_flight:
         text += f" The DC waits for {awaited[0]}."
-    return [(text, Step(f"The log of {about.get('dc') or node.name} has the details", LOG))]
+    return [(text, Step(f"The log of {about.dc or node.name} has the details", LOG))]

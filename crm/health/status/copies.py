@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from agents.common.foreign_text import command_line
 from agents.common.formats import replication_lag
 from crm.admin.verbs.replicas import replication
 from crm.admin.verbs.replicas.replication import Progress, Standby
+from crm.api.status_answer import StatusAnswer
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy, Step
@@ -31,7 +32,7 @@ _OF_VOLUME: Final[Mapping[str, tuple[str, str]]] = {
 """The remedies for a spare of `crm protect --data`, by its state."""
 
 
-def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
+def read(state: ClusterState, about: StatusAnswer) -> Iterator[Finding]:
     """Yield warnings about standbys that may lack data, last copies, and bans by DRBD."""
     standbys = replication.read(state, about)
     for data in copies.read(state):
@@ -115,7 +116,7 @@ def _split_brain(data: Copies) -> Iterator[Finding]:
     yield finding(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
 
 
-def _held(data: Copies, about: Mapping[str, Any]) -> Iterator[Finding]:
+def _held(data: Copies, about: StatusAnswer) -> Iterator[Finding]:
     """Yield why the clients of a database cannot write."""
     if not (reason := keepers.blockade(data.name, data.primaries)):
         return
@@ -127,7 +128,7 @@ def _held(data: Copies, about: Mapping[str, Any]) -> Iterator[Finding]:
     elif keepers.has_opened(data.state, data.name, primary):
         remedy = Step(f"End the cause on {primary.name}, or wait for its end. Only a failed disk leads to a failover.")
     else:
-        measured = replication_lag.parse(about.get("measurements", {}).get(data.name, {}).get(primary.name, ""))
+        measured = replication_lag.parse(about.measurements.get(data.name, {}).get(primary.name, ""))
         reason += f" ({measured.problem})" if measured and measured.problem else ""
         remedy = Step("Wait, because its log may be the only one. To watch it", f"crm database status {data.name}")
     yield finding(data, Code.WRITES_SUSPENDED, reason, remedy, Level.ERROR)

@@ -1,10 +1,10 @@
 """Notices of the status about fencing that would fail, or has not ended as it should."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from crm.admin.commands.nodes import ConfirmOff
 from crm.admin.verbs.fence import fence_reach
+from crm.api.status_answer import DueOn, StatusAnswer
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy, Step
@@ -25,11 +25,11 @@ def stranded(state: ClusterState) -> Iterator[Finding]:
         yield Finding(Code.NODE_NOT_FENCEABLE, Level.WARNING, node.name, text, hint)
 
 
-def wrong_devices(about: Mapping[str, Any]) -> Iterator[Finding]:
+def wrong_devices(about: StatusAnswer) -> Iterator[Finding]:
     """Yield a notice for each device that is wrong about a living member."""
-    for each in (about.get("fencing") or {}).get("wrong_devices") or ():
-        device, node = each["device"], each["target"]
-        text = f"{said_in_words(device, node, Said(each['said']))}, so this device cannot fence {node}."
+    for each in about.fencing.wrong_devices:
+        device, node = each.device, each.target
+        text = f"{said_in_words(device, node, Said(each.said))}, so this device cannot fence {node}."
         hint = Remedy(
             Step("name all of its hosts", "crm fencing setup", condition=f"If {node} is a guest that has moved"),
             Step("Otherwise correct the device's address, outlet or cable. To ask it again", "crm fencing check"),
@@ -39,11 +39,11 @@ def wrong_devices(about: Mapping[str, Any]) -> Iterator[Finding]:
         )
 
 
-def due_ons(about: Mapping[str, Any]) -> Iterator[Finding]:
+def due_ons(about: StatusAnswer) -> Iterator[Finding]:
     """Yield a notice for each node whose reboot has not got beyond the `off`."""
-    for due in (about.get("fencing") or {}).get("on_due") or ():
-        name = due["target"]
-        if due["back"]:
+    for due in about.fencing.on_due:
+        name = due.target
+        if due.back:
             text = f"{name} is back after its fencing, but one of its power supplies may be off"
             hint: Remedy = Step("Switch its outlet on by hand. Then", f"crm fencing history {name} --clear")
         else:
@@ -55,10 +55,10 @@ def due_ons(about: Mapping[str, Any]) -> Iterator[Finding]:
         yield Finding(Code.NODE_STAYS_OFF, Level.WARNING, name, f"{text}: {on_due_in_words(due)}.", hint)
 
 
-def on_due_in_words(due: Mapping[str, Any]) -> str:
+def on_due_in_words(due: DueOn) -> str:
     """Return the state of an `on` that is due, as part of a sentence."""
-    devices = ", ".join(due["devices"])
-    why = f" ({due['failure']})" if due["failure"] else ""
-    if due["repeated"]:
+    devices = ", ".join(due.devices)
+    why = f" ({due.failure})" if due.failure else ""
+    if due.repeated:
         return f"the cluster is still trying to switch it on with {devices}{why}"
     return f"the cluster has given up switching it on with {devices}{why}"

@@ -1,9 +1,9 @@
 """Show the reasons that were given for the last changes (`--reason`)."""
 
 import time
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
+from crm.api.status_answer import StatusAnswer
 from crm.core.events.given_reasons import SHOWN_S as SHOWN_S
 from crm.core.events.given_reasons import reason_in as reason_in
 from crm.health.codes import Code
@@ -28,12 +28,12 @@ def given_reason(state: ClusterState) -> list[Finding]:
     return [Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Last change, by {user} on {node}: {reason}.")]
 
 
-def earlier_reasons(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
+def earlier_reasons(state: ClusterState, about: StatusAnswer) -> Iterator[Finding]:
     """Yield the other recent reasons that the daemon has heard, the newest first."""
     last = reason_in(state.cib.get("update-client", ""))
-    for each in reversed(about.get("reasons") or ()):
-        at_s = each["time_ms"] / 1000
-        if each["text"] != last and state.now - at_s <= SHOWN_S:
+    for each in reversed(about.reasons):
+        at_s = each.time_ms / 1000
+        if each.text != last and state.now - at_s <= SHOWN_S:
             when = time.strftime("%a %H:%M", time.localtime(at_s))
-            by = f", by {each['by']}" if each.get("by") else ""
-            yield Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Change on {each['on']}, {when}{by}: {each['text']}.")
+            by = f", by {each.by}" if each.by else ""
+            yield Finding(Code.LAST_CHANGE, Level.NOTICE, "", f"Change on {each.on}, {when}{by}: {each.text}.")

@@ -1,10 +1,11 @@
 """Recognises the only node that has returned, and names the command that lets it serve."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from agents.common.formats.replication_record import CONDITION, Condition
+from crm.api.status_answer import StatusAnswer
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy, Step
@@ -20,11 +21,11 @@ BEHIND: Final = (Condition.BEHIND, Condition.DISCONNECTED, Condition.UNCONFIRMED
 _NO_SOURCE: Final = "no-source"
 
 
-def absent(state: ClusterState, about: Mapping[str, Any]) -> list[str]:
+def absent(state: ClusterState, about: StatusAnswer) -> list[str]:
     """Return the other members if the node that answers sees none of them, else nothing."""
-    if len((about.get("view") or {}).get("members") or ()) != 1:
+    if len(about.members) != 1:
         return []
-    return [node.name for node in state.nodes if node.name != about.get("node") and not node.is_remote]
+    return [node.name for node in state.nodes if node.name != about.node and not node.is_remote]
 
 
 def recorded(state: ClusterState) -> list[Copies]:
@@ -40,10 +41,10 @@ def waiting_copy(data: Copies) -> Node | None:
     return node if data.ban_of(node) or (data.score(node) or 0) <= 0 else None
 
 
-def way_out(data: Copies, about: Mapping[str, Any]) -> Step | None:
+def way_out(data: Copies, about: StatusAnswer) -> Step | None:
     """Return how a person lets the last copy of a volume serve, if no other node is there to have a newer one."""
     away = [node.name for node in data.state.nodes if not node.online and not node.is_remote]
-    if not data.volume or data.primaries or not away or about.get("own_network"):
+    if not data.volume or data.primaries or not away or about.own_network:
         return None
     alone, node = absent(data.state, about), waiting_copy(data)
     if node is None and not (alone and not data.state.quorate):
@@ -58,12 +59,10 @@ def _if_off(away: Sequence[str]) -> str:
     return f"If you have made sure that {listed(away)} {'is' if len(away) == 1 else 'are'} off"
 
 
-def advised(
-    state: ClusterState, about: Mapping[str, Any], found: Sequence[Finding], *, quorate: bool
-) -> Iterator[Finding]:
+def advised(state: ClusterState, about: StatusAnswer, found: Sequence[Finding], *, quorate: bool) -> Iterator[Finding]:
     """Yield the findings. Those for which a lone node waits get the command in their remedy."""
     # Without its network this node would serve nobody, and the others probably run.
-    away = [] if about.get("own_network") else absent(state, about)
+    away = [] if about.own_network else absent(state, about)
     for each in (*found, *(_waiting_databases(state) if away and quorate else ())):
         if away and (each.code is Code.NO_QUORUM or each.condition == _NO_SOURCE):
             step = Step(

@@ -1,10 +1,11 @@
 """Says when each spare has last served, and reports the spares that have failed a drill."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
 
 from crm.admin.verbs.constraints import moves
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import drills
 from crm.health.availability.last_served import Last, LastServed
 from crm.health.checks.results import Results
@@ -23,11 +24,11 @@ CLOCKS_S: Final = 60
 """A node has served after a failed drill only if the record says so for this much later. The clocks may differ."""
 
 
-def spares(state: ClusterState, about: Mapping[str, Any], results: Results) -> Iterator[Spare]:
+def spares(state: ClusterState, about: StatusAnswer, results: Results) -> Iterator[Spare]:
     """Yield the other nodes that are meant to run each service. Nothing, if the daemon has no record of them."""
-    if about.get("served") is None or len(state.resources) * (len(state.nodes) - 1) > MAX_SPARES:
+    if about.served is None or len(state.resources) * (len(state.nodes) - 1) > MAX_SPARES:
         return
-    served, owners = LastServed.of_json(about["served"]), service_parts.owners(state.cib)
+    served, owners = LastServed.of_json(about.served), service_parts.owners(state.cib)
     # Most clusters keep no service off a node, and the constraints take long to read.
     is_open = state.options.symmetric and state.cib.find("configuration/constraints/rsc_location") is None
     skipped = {*owners, *service_parts.accessories(state.cib)}

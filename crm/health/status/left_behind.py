@@ -4,16 +4,17 @@ It judges nothing anew. A place counts while it has a finding that nobody has ac
 person declares a place dispensable.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
 from agents.checks.check import Topic
 from agents.checks.problem import Unmet
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import acceptances
 from crm.cib.settings import Reader
 from crm.health.checks.results import Found, Results
@@ -40,7 +41,7 @@ class Writes:
     """`about`: the answer of the API's `status`. `names`: the primitives in question. `results`: if already read."""
 
     def __init__(
-        self, state: ClusterState, about: Mapping[str, Any], names: Collection[str], results: Results | None = None
+        self, state: ClusterState, about: StatusAnswer, names: Collection[str], results: Results | None = None
     ) -> None:
         self._state = state
         self._all = results = results or Results(state, about)

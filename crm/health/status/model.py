@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from crm.admin.verbs.constraints.bans import Ban as Ban
 from crm.admin.verbs.replicas.replication import Standby
+from crm.api.status_answer import FenceRequest
 from crm.cib.records.updates import Update
-from crm.health.absence import Fencing as Fencing
 from crm.health.checks.results import Checked
 from crm.health.codes import Code
 from crm.health.finding import Finding, Verdict
@@ -46,6 +46,9 @@ MAKE_SURE: Final = Step(
 """Advice before a command that tells the cluster that a node is off. If that is wrong, data are damaged."""
 
 _NOT_JUDGED: Final = Verdict(Health.UNKNOWN)
+
+_OF_A_FENCING: Final = ("target", "action", "outcome", "reason", "device", "text", "began", "ended", "outdated")
+"""The keys of a fencing in the JSON of the status."""
 
 
 class ToStart(str):
@@ -243,7 +246,7 @@ class ClusterStatus:
     bans: tuple[Ban, ...] = ()
     failures: tuple[Failure, ...] = ()
     fail_counts: tuple[FailCount, ...] = ()
-    fencing: tuple[Fencing, ...] = ()
+    fencing: tuple[FenceRequest, ...] = ()
     daemons: tuple[Daemon, ...] = ()
     standbys: tuple[Standby, ...] = ()
     verdict: Verdict = _NOT_JUDGED
@@ -267,4 +270,5 @@ class ClusterStatus:
     def to_json(self) -> dict[str, Any]:
         fields = asdict(self)
         del fields["verdict"], fields["found"]
+        fields["fencing"] = tuple({name: getattr(each, name) for name in _OF_A_FENCING} for each in self.fencing)
         return {**self.verdict.to_json(), "notices": tuple(map(asdict, self.notices)), **fields}

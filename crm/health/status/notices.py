@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from agents.common.version import OLDEST
 from crm.admin.commands.cluster import EndMaintenance
@@ -13,6 +13,7 @@ from crm.admin.verbs import ticket_users
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.times import moment
 from crm.admin.verbs.version_gate import RENEW, VersionGate
+from crm.api.status_answer import StatusAnswer, StoredCib
 from crm.cib.records import slow_stops
 from crm.cib.validation.member_names import misnamed
 from crm.cib.windows import Scope, windows
@@ -49,13 +50,13 @@ from crm.policy.reasons.words import listed
 _ENABLE_FENCING: Final = Step("Add a fence device, then", SetOption("fencing-enabled", "true"))
 
 
-def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: bool) -> tuple[Finding, ...]:
+def read(state: ClusterState, about: StatusAnswer, *, quorate: bool, live: bool) -> tuple[Finding, ...]:
     """Return the notices of `crm status`, worst first.
 
     A user who may not read everything gets only a notice about that, because conclusions from a part of the status
     would be wrong.
     """
-    if about.get("restricted"):
+    if about.restricted:
         return (
             Finding(
                 Code.RESTRICTED,
@@ -70,14 +71,14 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_quorum(state, about, waits, quorate=quorate))
     found.extend(each for wait in waits if wait.kind != QUORUM for each in _waiting(wait))
     found.extend(members.read(about))
-    silent = (members.no_answer(who, about.get("node", "")) for who in about.get("unanswered") or ())
+    silent = (members.no_answer(who, about.node) for who in about.unanswered)
     found.extend([each for each in silent if each not in found])
     found.extend(_failed_alerts(about))
     found.extend(changing := _changing_over(state))
     found.extend(_never_joined(state, about, from_keepalived=bool(changing)))
     found.extend(_without_crm(about))
     found.extend(_misnamed(state, about))
-    if not about.get("own_network"):
+    if not about.own_network:
         found.extend(_nodes(state, waits, quorate=quorate))
     found = unfit.explain_ping([*found, *unfit.read(state)], about)
     found.extend(unfit.outdated(state) if live else ())
@@ -103,22 +104,21 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(spare_checks.read(state))
     found.extend(_switched_off(state))
     found.extend(updating.notices(state, about))
-    if live and not about.get("dc"):
+    if live and not about.dc:
         found.append(Finding(Code.NO_DC, Level.WARNING, "", "There is no DC: nothing is decided until one is elected."))
-    if about.get("unsafe"):
-        found.append(Finding(Code.FENCING_REQUIRED, Level.ERROR, "", f"Not safe: {about['unsafe']}.", _ENABLE_FENCING))
-    found.extend(_versions(about.get("controller") or {}, about.get("releases") or {}))
+    if about.unsafe:
+        found.append(Finding(Code.FENCING_REQUIRED, Level.ERROR, "", f"Not safe: {about.unsafe}.", _ENABLE_FENCING))
+    found.extend(_versions(about.controller.feature_sets, about.releases))
     gate = VersionGate.of(about)
     found.extend((*_older_keepers(gate), *_unsupported(gate)))
-    found.extend(_cib(about.get("cib") or {}))
+    found.extend(_cib(about.cib))
     found.extend(given_reason(state))
     found.extend(earlier_reasons(state, about))
     return worst_first(last_node.advised(state, about, found, quorate=quorate))
 
 
-def _versions(controller: Mapping[str, Any], releases: Mapping[str, str]) -> list[Finding]:
+def _versions(sets: Mapping[str, str], releases: Mapping[str, str]) -> list[Finding]:
     found = []
-    sets: Mapping[str, str] = controller.get("feature_sets") or {}
     if len(set(sets.values())) > 1:
         each = ", ".join(f"{name} {features}" for name, features in sets.items())
         found.append(
@@ -179,9 +179,9 @@ def _older_keepers(gate: VersionGate) -> list[Finding]:
     ]
 
 
-def _cib(about: Mapping[str, Any]) -> list[Finding]:
+def _cib(stored: StoredCib) -> list[Finding]:
     found: list[Finding] = []
-    if lost := about.get("without"):
+    if lost := stored.without:
         found.append(
             Finding(
                 Code.CIB_LOST,
@@ -190,10 +190,7 @@ def _cib(about: Mapping[str, Any]) -> list[Finding]:
                 f"Nothing is decided: every copy of the configuration on {', '.join(lost)} is damaged, "
                 f"and no other node has one.",
                 Remedy(
-                    Step(
-                        "Start a node that has it. Or, on each of them: put a good copy at "
-                        f"{about.get('folder')}/cib.xml"
-                    ),
+                    Step(f"Start a node that has it. Or, on each of them: put a good copy at {stored.folder}/cib.xml"),
                     Step("and restart vigild; to begin with an empty configuration, remove the folder instead."),
                 ),
             )
@@ -245,7 +242,7 @@ def hint_of(wait: Waiting) -> Remedy:
     return Remedy(MAKE_SURE if waiting.rests_on_a_word(wait.does) else "", step)
 
 
-def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiting], *, quorate: bool) -> list[Finding]:
+def _quorum(state: ClusterState, about: StatusAnswer, waits: Sequence[Waiting], *, quorate: bool) -> list[Finding]:
     if quorate:
         return []
     effects = {
@@ -257,17 +254,17 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
         "ignore": "the cluster goes on all the same",
     }
     policy = state.options.no_quorum_policy
-    reason = str((about.get("quorum") or {}).get("reason") or "")
+    reason = about.quorum.reason
     text = f"No quorum{': ' + reason if reason else ''}. no-quorum-policy={policy}: {effects.get(policy, policy)}."
     hint = next((hint_of(each) for each in waits if each.kind == QUORUM), Remedy())
-    if trouble := about.get("own_network"):
-        here = str(about.get("node"))
-        text = f"{here} has no network: {trouble['text']}. {text}"
+    if trouble := about.own_network:
+        here = about.node
+        text = f"{here} has no network: {trouble.text}. {text}"
         return [Finding(Code.NO_QUORUM, Level.ERROR, here, text, hint)]
     lost = [node for node in state.nodes if node.unclean and not node.online and not node.is_remote]
-    if hint and len((about.get("view") or {}).get("members") or ()) == 1:
+    if hint and len(about.members) == 1:
         # A node without network cannot tell its own fault from the loss of all others.
-        here = about.get("node") or "this node"
+        here = about.node or "this node"
         hint = Remedy(Step(f"{here} reaches no other node. {BETWEEN.words}", BETWEEN.command), hint)
     elif hint and lost:
         hint = Remedy(BETWEEN, hint)
@@ -278,8 +275,8 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
     return [Finding(Code.NO_QUORUM, Level.ERROR, "", text, hint)]
 
 
-def _failed_alerts(about: Mapping[str, Any]) -> Iterator[Finding]:
-    for alert, reasons in (about.get("alert_failures") or {}).items():
+def _failed_alerts(about: StatusAnswer) -> Iterator[Finding]:
+    for alert, reasons in about.alert_failures.items():
         text = f"The alert {alert} fails on {listed(list(reasons))}: {next(iter(reasons.values())).rstrip('.')}."
         hint = Step("", f"crm alert test {alert}", condition="Once it is repaired")
         yield from (Finding(Code.ALERT_FAILED, Level.WARNING, alert, text, hint, node=node) for node in reasons)
@@ -298,14 +295,14 @@ def _changing_over(state: ClusterState) -> list[Finding]:
     return [Finding(Code.VRRP_ON, Level.WARNING, "", text, hint)]
 
 
-def _never_joined(state: ClusterState, about: Mapping[str, Any], *, from_keepalived: bool) -> list[Finding]:
+def _never_joined(state: ClusterState, about: StatusAnswer, *, from_keepalived: bool) -> list[Finding]:
     """Return notices about nodes of vigil.toml that are missing in the CIB.
 
     Their votes are expected, but they have never joined. The node that answers needs no invitation, although it is
     missing, too, during its first start.
     """
-    known = {about.get("node"), *(node.name for node in state.nodes)}
-    absent = [str(node.get("name")) for node in about.get("nodes") or () if not node.get("member")]
+    known = {about.node, *(node.name for node in state.nodes)}
+    absent = [node.name for node in about.nodes if not node.member]
     return [
         Finding(
             Code.NODE_NEVER_JOINED,
@@ -324,10 +321,10 @@ def _never_joined(state: ClusterState, about: Mapping[str, Any], *, from_keepali
     ]
 
 
-def _without_crm(about: Mapping[str, Any]) -> list[Finding]:
+def _without_crm(about: StatusAnswer) -> list[Finding]:
     """Return notices about members that count as off, because only their messaging has joined."""
-    nodes = about.get("nodes") or ()
-    names = [str(node.get("name")) for node in nodes if node.get("state") == "pending" and not node.get("crm")]
+    nodes = about.nodes
+    names = [node.name for node in nodes if node.state == "pending" and not node.crm]
     return [
         Finding(
             Code.NODE_WITHOUT_CRM,
@@ -340,9 +337,9 @@ def _without_crm(about: Mapping[str, Any]) -> list[Finding]:
     ]
 
 
-def _misnamed(state: ClusterState, about: Mapping[str, Any]) -> list[Finding]:
+def _misnamed(state: ClusterState, about: StatusAnswer) -> list[Finding]:
     """Return notices about members that have another name or id in the configuration. No order reaches them."""
-    names = {str(each.get("id")): str(each.get("name")) for each in (about.get("view") or {}).get("members") or ()}
+    names = {str(each.id): each.name for each in about.view.members} if about.view else {}
     found = []
     for member, (identity, name) in dict(misnamed(state.cib, names)).items():
         text = (

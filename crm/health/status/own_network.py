@@ -7,24 +7,15 @@ Theory of operation. The addresses of the links must be on interfaces that are u
 import json
 import subprocess
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final, TypedDict
+from typing import Any, Final
 
 from agents.common.foreign_text import command_line
+from crm.api.status_answer import NetworkTrouble
 
 LOOK_S: Final = 2.0
 
 
-class Trouble(TypedDict):
-    """A problem of this node's network.
-
-    `text`: a fact that the user can check. `command`: repairs it, or shows more.
-    """
-
-    text: str
-    command: str
-
-
-def look(links: Sequence[Mapping[str, Any]]) -> Trouble | None:
+def look(links: Sequence[Mapping[str, Any]]) -> NetworkTrouble | None:
     """Return the problem of this node's interfaces. None if a link works, or if this is unknown.
 
     `links`: from `messaging.query`. On a remote node, they are those of a member, so their addresses are not on this
@@ -42,7 +33,9 @@ def look(links: Sequence[Mapping[str, Any]]) -> Trouble | None:
     return trouble(interfaces, addresses, failing=failing)
 
 
-def trouble(interfaces: Sequence[Mapping[str, Any]], addresses: Collection[str], *, failing: bool) -> Trouble | None:
+def trouble(
+    interfaces: Sequence[Mapping[str, Any]], addresses: Collection[str], *, failing: bool
+) -> NetworkTrouble | None:
     """Return the problem if none of the addresses can be used. One working address is enough.
 
     `failing`: sending fails on every link. Without that, a missing address only shows that another machine has it.
@@ -51,19 +44,19 @@ def trouble(interfaces: Sequence[Mapping[str, Any]], addresses: Collection[str],
     return next(iter(found), None) if all(found) else None
 
 
-def _of_address(interfaces: Sequence[Mapping[str, Any]], address: str, *, failing: bool) -> Trouble | None:
+def _of_address(interfaces: Sequence[Mapping[str, Any]], address: str, *, failing: bool) -> NetworkTrouble | None:
     owner = next((each for each in interfaces if address in _addresses(each)), None)
     if owner is None and not failing:
         return None
     if owner is None:
-        return Trouble(text=f"no network interface has the address {address}", command="ip address")
+        return NetworkTrouble(text=f"no network interface has the address {address}", command="ip address")
     name, flags = str(owner.get("ifname")), owner.get("flags") or ()
     if "UP" not in flags:
         text = f"the network interface {name}, which has the address {address}, is switched off"
-        return Trouble(text=text, command=command_line(("ip", "link", "set", name, "up")))
+        return NetworkTrouble(text=text, command=command_line(("ip", "link", "set", name, "up")))
     if "LOWER_UP" not in flags:
         text = f"the network interface {name} has no connection: check its cable and the switch"
-        return Trouble(text=text, command=command_line(("ip", "link", "show", name)))
+        return NetworkTrouble(text=text, command=command_line(("ip", "link", "show", name)))
     return None
 
 

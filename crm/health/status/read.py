@@ -1,7 +1,6 @@
 """Makes a `ClusterStatus` from a CIB and the daemon's report."""
 
-from collections.abc import Container, Mapping, Sequence
-from typing import Any
+from collections.abc import Container, Sequence
 
 from lxml import etree
 
@@ -9,9 +8,9 @@ from agents.common.foreign_text import printable
 from agents.runner.diagnosis import hints
 from crm.admin.verbs.constraints.bans import read_bans
 from crm.admin.verbs.replicas import replication
+from crm.api.status_answer import NO_DAEMON, KnownNode, StatusAnswer
 from crm.cib import xml
 from crm.cib.records import acceptances
-from crm.health.absence import history_in
 from crm.health.checks.results import Results
 from crm.health.row import Health
 from crm.health.status import conditions, containers, last_served, maintenance_pages, notices, standby, updating
@@ -40,7 +39,7 @@ from crm.policy.values import parse_score, show_score
 lazy from crm.health.status import causes  # It loads the whole policy engine.
 
 
-def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> ClusterStatus:
+def read(cib: etree._Element, overview: StatusAnswer | None, now: int) -> ClusterStatus:
     """Return the status of the cluster.
 
     `overview` is the answer of the API's `status`; None for a CIB file. `now` is in seconds since 1970.
@@ -51,7 +50,7 @@ def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> C
 def of_state(
     state: ClusterState,
     cib: etree._Element,
-    overview: Mapping[str, Any] | None,
+    overview: StatusAnswer | None,
     *,
     causes: bool = True,
     stalls: bool = True,
@@ -62,25 +61,25 @@ def of_state(
     `stalls`: False for a caller that judges a change. A wait for a package or for DRBD is not its result.
     """
     now, live = state.now, overview is not None
-    about: Mapping[str, Any] = overview or {}
-    quorum = about.get("quorum") or {}
+    about = overview or NO_DAEMON
+    quorum = about.quorum
     # A file without a status has no quorum attribute. That is no reason for alarm.
-    quorate = bool(quorum.get("quorate")) if live else state.quorate or cib.get("have-quorum") is None
-    dc = about.get("dc") if live else (state.dc_node.name if state.dc_node is not None else "")
-    tree = Resources(state, complete=causes and not about.get("restricted"), with_stalls=stalls)
+    quorate = quorum.quorate if live else state.quorate or cib.get("have-quorum") is None
+    dc = about.dc if live else (state.dc_node.name if state.dc_node is not None else "")
+    tree = Resources(state, complete=causes and not about.restricted, with_stalls=stalls)
     resources = tuple(tree.read())
     down = [each.id for each in resources if health(each) is Health.DOWN]
     results = Results(state, about)
     found = notices.read(state, about, quorate=quorate, live=live)
     spares = tuple(last_served.spares(state, about, results))
-    drills = () if about.get("restricted") else last_served.failed_drills(state, spares, results)
+    drills = () if about.restricted else last_served.failed_drills(state, spares, results)
     status = ClusterStatus(
-        name=state.options.cluster_name or str(about.get("cluster") or ""),
-        here=str(about.get("node") or ""),
+        name=state.options.cluster_name or about.cluster,
+        here=about.node,
         live=live,
         dc=str(dc or ""),
         quorate=quorate,
-        quorum_reason=str(quorum.get("reason") or ""),
+        quorum_reason=quorum.reason,
         activity=_activity(about),
         version=str(xml.version(cib)),
         written=" ".join(filter(None, (cib.get("cib-last-written"), _by(cib)))),
@@ -95,11 +94,11 @@ def of_state(
         bans=tuple(read_bans(cib, now)),
         failures=tuple(_failures(state, set(down))),
         fail_counts=tuple(_fail_counts(state)),
-        fencing=tuple(history_in(about)),
+        fencing=about.fencing.history,
         update=updating.read(state, about),
         daemons=tuple(_daemons(about)),
-        standbys=() if about.get("restricted") else tuple(replication.read(state, about)),
-        causes=_causes(state, tree, down) if causes and down and not about.get("restricted") else (),
+        standbys=() if about.restricted else tuple(replication.read(state, about)),
+        causes=_causes(state, tree, down) if causes and down and not about.restricted else (),
     )
     return judged(status)
 
@@ -123,19 +122,19 @@ def _by(cib: etree._Element) -> str:
     return " ".join(filter(None, (who, f"on {origin}" if origin else "")))
 
 
-def _activity(about: Mapping[str, Any]) -> str:
-    transition = about.get("transition")
-    if isinstance(transition, Mapping):
-        flying = [str(item) for item in transition.get("in_flight") or ()]
-        head = f"transition {transition.get('number')}"
+def _activity(about: StatusAnswer) -> str:
+    transition = about.transition
+    if transition is not None:
+        flying = transition.in_flight
+        head = f"transition {transition.number}"
         if flying:
             more = f" and {len(flying) - 3} more" if len(flying) > 3 else ""
             return f"{head}: {', '.join(flying[:3])}{more}"
         return head
-    if about.get("busy"):
-        state = (about.get("controller") or {}).get("state", "")
+    if about.busy:
+        state = about.controller.state
         return {"S_ELECTION": "electing a DC", "S_INTEGRATION": "nodes are joining", "S_PENDING": "joining"}.get(
-            str(state), "working"
+            state, "working"
         )
     return ""
 
@@ -143,13 +142,13 @@ def _activity(about: Mapping[str, Any]) -> str:
 # --- nodes ------------------------------------------------------------------------------------------------------------
 
 
-def _node(state: ClusterState, node: Node, about: Mapping[str, Any]) -> NodeStatus:
-    reported: Mapping[str, Any] = next((item for item in about.get("nodes") or () if item.get("name") == node.name), {})
+def _node(state: ClusterState, node: Node, about: StatusAnswer) -> NodeStatus:
+    reported = next((item for item in about.nodes if item.name == node.name), KnownNode(node.name))
     notes: list[str] = []
     if node.unclean:
         word = "UNCLEAN"
         notes.append("fencing is pending" if node.online else "lost, and not known to be off")
-    elif node.pending or reported.get("state") == "pending":
+    elif node.pending or reported.state == "pending":
         word = "pending"
     elif node.standby:
         word = "standby" if node.online else "offline"
@@ -165,7 +164,7 @@ def _node(state: ClusterState, node: Node, about: Mapping[str, Any]) -> NodeStat
     notes += _ill(state, node)
     if node.shutdown and node.online:
         notes.append("shutting down")
-    if reported.get("member") and not reported.get("crm"):
+    if reported.member and not reported.crm:
         notes.append("its crm does not answer")
     kind = "" if node.kind is NodeKind.CLUSTER else node.kind.value
     running = len([rsc for rsc in node.running if not is_internal(rsc)])
@@ -174,8 +173,8 @@ def _node(state: ClusterState, node: Node, about: Mapping[str, Any]) -> NodeStat
         id=node.id,
         kind=kind,
         state=word,
-        dc=node.name == (about.get("dc") or (state.dc_node.name if state.dc_node is not None else "")),
-        here=node.name == about.get("node"),
+        dc=node.name == (about.dc or (state.dc_node.name if state.dc_node is not None else "")),
+        here=node.name == about.node,
         running=running,
         notes=tuple(filter(None, notes)),
     )
@@ -249,17 +248,17 @@ def _fail_counts(state: ClusterState) -> list[FailCount]:
     return list(found.values())
 
 
-def _daemons(about: Mapping[str, Any]) -> list[Daemon]:
-    if not about:
+def _daemons(about: StatusAnswer) -> list[Daemon]:
+    if about is NO_DAEMON:
         return []
-    view = about.get("view")
-    worker = about.get("policy_worker")
+    view = about.view
+    worker = about.policy_worker
     return [
         Daemon(
             "messaging",
-            view is not None or bool(about.get("stays_out")),
-            f"view {view['id']}" if isinstance(view, Mapping) else "no view",
+            view is not None or about.stays_out,
+            f"view {view.id}" if view is not None else "no view",
         ),
-        Daemon("crm", True, str((about.get("controller") or {}).get("state", ""))),
+        Daemon("crm", True, about.controller.state),
         Daemon("policy worker", worker is not None, f"pid {worker}" if worker else "starts when it is needed"),
     ]

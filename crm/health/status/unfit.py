@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from agents.common.foreign_text import command_line
 from crm.admin.commands.resources import RenewDefaults
 from crm.admin.verbs import generated_settings
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records.node_faults import FENCE_AFTER_S, OPTION, Fault, Kind, Phase
 from crm.health.codes import Code
 from crm.health.finding import Finding
@@ -48,10 +49,10 @@ def read(state: ClusterState) -> Iterator[Finding]:
     yield from map(_of_doubt, doubts.values())
 
 
-def explain_ping(findings: Sequence[Finding], about: Mapping[str, Any]) -> list[Finding]:
+def explain_ping(findings: Sequence[Finding], about: StatusAnswer) -> list[Finding]:
     """Return the findings. A silent gateway explains a silent ping node, which usually is that gateway."""
     gateway = next((each for each in findings if each.code is Code.NODE_UNFIT and not each.node), None)
-    if gateway is None or (about.get("quorum") or {}).get("tie_breaker") != "ping":
+    if gateway is None or about.quorum.tie_breaker != "ping":
         return list(findings)
     ping = Code.NEXT_FAULT_RISK, "tie-breaker"
     return [

@@ -1,10 +1,11 @@
 """Shows a rolling update in the status, and says which findings of health stop one."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from crm.admin.commands.nodes import Online
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import updates
 from crm.cib.records.updates import Step, Update
 from crm.health import remedy
@@ -24,10 +25,10 @@ DOING: Final = {
 }
 
 
-def read(state: ClusterState, about: Mapping[str, Any]) -> Update | None:
+def read(state: ClusterState, about: StatusAnswer) -> Update | None:
     """Return the cluster's update. If its command has ended without a word, `problem` says so."""
     found = updates.read(state.cib)
-    heard = about.get("update_heartbeats")  # A file has none, and a restricted user gets none.
+    heard = about.update_heartbeats  # A file has none, and a restricted user gets none.
     if found is None or found.problem or heard is None:
         return found
     if state.now - heard.get(found.driver, 0) > SILENT_S:
@@ -35,7 +36,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Update | None:
     return found
 
 
-def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Finding]:
+def notices(state: ClusterState, about: StatusAnswer) -> Iterator[Finding]:
     """Yield the notice about an update. One that has stopped needs attention while it keeps a node on standby."""
     found = read(state, about)
     if found is None:
@@ -63,9 +64,9 @@ def awaits_its_node(status: ClusterStatus) -> bool:
     return any(node.name == found.driver and node.state in ("offline", "pending") for node in status.nodes)
 
 
-def is_inspected(about: Mapping[str, Any], occasion: str) -> bool:
+def is_inspected(about: StatusAnswer, occasion: str) -> bool:
     """Return whether all members have repeated their inspections for an `updates.occasion`."""
-    rows = (row for each in (about.get("conditions") or {}).values() for row in each)
+    rows = (row for each in about.conditions.values() for row in each)
     return all(row.get("occasion", occasion) == occasion for row in rows)
 
 

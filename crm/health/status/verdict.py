@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from crm.admin.commands.resources import Cleanup, start
+from crm.api.status_answer import FenceRequest
 from crm.health import absence
 from crm.health.codes import Code
 from crm.health.finding import Finding, Verdict, worst_first
@@ -16,7 +17,7 @@ from crm.health.remedy import Remedy, Step
 from crm.health.row import Effect, Health, Level
 from crm.health.status.assessment import assessed
 from crm.health.status.members import daemon_down
-from crm.health.status.model import SEVERAL_NODES, ClusterStatus, Fencing, NodeStatus, ResourceStatus
+from crm.health.status.model import SEVERAL_NODES, ClusterStatus, NodeStatus, ResourceStatus
 from crm.health.status.outages import AWAY, MADE_BY_RESOURCES, failed_before, outage, steps_of, waits_for
 from crm.health.status.services import (
     MAX_NAMED,
@@ -152,7 +153,7 @@ def bring_back(status: ClusterStatus, away: Sequence[NodeStatus]) -> tuple[str, 
     )
 
 
-def fencing_of(status: ClusterStatus, node: NodeStatus) -> Fencing | None:
+def fencing_of(status: ClusterStatus, node: NodeStatus) -> FenceRequest | None:
     """Return the fencing or the confirmation that explains why a node is away."""
     return absence.explanation(status.fencing, node.name, is_off=node.state == "offline")
 

@@ -7,10 +7,10 @@ wrong. They have a `condition`, which the person must check first.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from lxml import etree
 
@@ -21,9 +21,10 @@ from crm.admin.commands.resources import start
 from crm.admin.verbs import lifecycle
 from crm.admin.verbs.fence.fence_reach import devices_in_words
 from crm.admin.verbs.tickets import tickets_in
+from crm.api.status_answer import FenceRequest, StatusAnswer
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration
 from crm.core.fencing.review import PERSON, out_of_reach
-from crm.health.absence import Fencing, history_in, requests_for
+from crm.health.absence import requests_for
 from crm.health.remedy import line_of
 from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Node, Primitive
@@ -70,7 +71,7 @@ class Waiting:
         return line_of(self.does)
 
 
-def read(cib: etree._Element, state: ClusterState, about: Mapping[str, Any], *, quorate: bool) -> tuple[Waiting, ...]:
+def read(cib: etree._Element, state: ClusterState, about: StatusAnswer, *, quorate: bool) -> tuple[Waiting, ...]:
     """Return all conditions for which the cluster waits, and which only a person can end."""
     found = [*fencing(cib, state, about)]
     if not quorate and state.options.no_quorum_policy != "ignore":
@@ -82,7 +83,7 @@ def read(cib: etree._Element, state: ClusterState, about: Mapping[str, Any], *, 
 # --- fencing ----------------------------------------------------------------------------------------------------------
 
 
-def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
+def fencing(cib: etree._Element, state: ClusterState, about: StatusAnswer) -> Iterator[Waiting]:
     """Yield a wait for each node that must be fenced but cannot be."""
     lost = [node for node in state.nodes if node.unclean and not node.is_guest and not awaits_member(state, node)]
     if not lost or not state.options.fencing_enabled or not state.has_fence_device:
@@ -90,7 +91,7 @@ def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) 
     configuration = read_configuration(cib, {}, state.now)
     away = [node.name for node in state.nodes if not node.online]
     unreachable = out_of_reach(configuration, away)
-    history = history_in(about)
+    history = about.fencing.history
     for node in lost:
         if node.name in unreachable and (device := stopped_device(cib, state, node.name)):
             text = f"{node.name} must be fenced, and its device {device} is stopped (target-role)"
@@ -119,7 +120,7 @@ def _fencing_of(
     node: Node,
     state: ClusterState,
     configuration: FenceConfiguration,
-    history: Sequence[Fencing],
+    history: Sequence[FenceRequest],
     *,
     possible: bool,
 ) -> Waiting | None:
@@ -162,7 +163,7 @@ def _plain(words: str) -> str:
     )
 
 
-def _since_success(events: Sequence[Fencing]) -> list[Fencing]:
+def _since_success(events: Sequence[FenceRequest]) -> list[FenceRequest]:
     """Return the requests after the last one that succeeded."""
     done = [place for place, each in enumerate(events) if each.outcome == DONE]
     return list(events[done[-1] + 1 :] if done else events)
@@ -171,18 +172,18 @@ def _since_success(events: Sequence[Fencing]) -> list[Fencing]:
 # --- quorum and tickets -----------------------------------------------------------------------------------------------
 
 
-def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
-    quorum = about.get("quorum") or {}
-    lacks = Shortfall(quorum.get("shortfall", Shortfall.OTHER))
+def _quorum(state: ClusterState, about: StatusAnswer) -> Iterator[Waiting]:
+    quorum = about.quorum
+    lacks = Shortfall(quorum.shortfall)
     away = tuple(node.name for node in state.nodes if not node.online and not node.is_remote)
     if not away:
         return
     names = " and ".join(away)
-    if trouble := about.get("own_network"):
+    if trouble := about.own_network:
         # The other nodes look lost, but this node is the one that is cut off.
-        here = str(about.get("node"))
-        text = f"{here} has no network: {trouble['text']}"
-        yield Waiting(QUORUM, text, trouble["command"], f"on {here}", (here,), typed_on=here)
+        here = about.node
+        text = f"{here} has no network: {trouble.text}"
+        yield Waiting(QUORUM, text, trouble.command, f"on {here}", (here,), typed_on=here)
         return
     if lacks in (Shortfall.UNSEEN_NODES, Shortfall.NETWORK):
         unseen = lacks is Shortfall.UNSEEN_NODES
@@ -205,12 +206,12 @@ def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
         )
 
 
-def _newest_state(about: Mapping[str, Any]) -> str:
+def _newest_state(about: StatusAnswer) -> str:
     """Return the nodes with the newest state of the cluster, as the end of a condition. Empty if they are unknown."""
-    last = (about.get("quorum") or {}).get("last_quorum")
+    last = about.quorum.last_quorum
     if not last:
         return ""
-    newer = last.get("may_be_newer")
+    newer = last.may_be_newer
     if not newer:
         return "; the newest state is here"
     return f"; {' and '.join(newer)} may have newer data, so better start {'it' if len(newer) == 1 else 'them'} first"

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.ipc.errors import ApiError
+from crm.api.status_answer import StatusAnswer
 from crm.health.self_check.processes import by_name, is_daemon, lack_vigild
 from crm.shell.cluster import service
 from crm.shell.session import LiveSession, ShellError
@@ -68,7 +69,7 @@ def load(config: str) -> Config:
 
 def answers(session: LiveSession) -> bool:
     try:
-        session.call("status")
+        StatusAnswer.ask(session)
     except ApiError:
         return False
     finally:
@@ -104,8 +105,8 @@ def _start_process(config: str) -> tuple[str, subprocess.Popen[bytes]]:
 
 def is_leaving(session: LiveSession) -> bool:
     """Return whether this node's daemons answer, but are shutting down."""
-    about = session.call("status")
-    return any(node.get("name") == about.get("node") and node.get("shutdown") for node in about.get("nodes") or ())
+    about = StatusAnswer.ask(session)
+    return any(node.name == about.node and node.shutdown for node in about.nodes)
 
 
 def running_processes(run_dir: str | None) -> list[int]:

@@ -5,6 +5,7 @@ from typing import Annotated, Any
 import typer
 
 from crm.api.client import socket_path
+from crm.api.status_answer import StatusAnswer
 from crm.shell import for_programs
 from crm.shell.cluster.daemons import answers, load
 from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app
@@ -21,15 +22,13 @@ lazy from crm.shell.cluster import links as words
 def status(context: typer.Context) -> None:
     """Show this node's name, its cluster, its members, and where its daemons listen."""
     shell = shell_of(context)
-    about = shell.live.call("status")
-    shell.say(f"node {about.get('node')} of cluster {about.get('cluster')}, on {socket_path(shell.run_dir)}")
-    view = about.get("view") or {}
-    members = ", ".join(str(member.get("name")) for member in view.get("members", []))
-    shell.say(f"view {view.get('id', 'none')}: {members or 'nobody'}")
-    quorum = about.get("quorum") or {}
-    shell.say(f"quorum: {'yes' if quorum.get('quorate') else 'no'} ({quorum.get('reason', '')})")
-    shell.say(f"DC: {about.get('dc') or 'none'}; controller: {(about.get('controller') or {}).get('state', '?')}")
-    shell.say(f"CIB: {about.get('version')}")
+    about = StatusAnswer.ask(shell.live)
+    shell.say(f"node {about.node} of cluster {about.cluster}, on {socket_path(shell.run_dir)}")
+    shell.say(f"view {about.view.id if about.view else None}: {', '.join(about.members) or 'nobody'}")
+    quorum = about.quorum
+    shell.say(f"quorum: {'yes' if quorum.quorate else 'no'} ({quorum.reason})")
+    shell.say(f"DC: {about.dc or 'none'}; controller: {about.controller.state}")
+    shell.say(f"CIB: {about.version}")
     watchdog = watchdog_line(shell.live.call("messaging.query", name="watchdog"))
     if watchdog:
         shell.say(watchdog)
@@ -103,7 +102,7 @@ def doctor(
     risks: list[str] = []
     if answers(shell.live):
         findings = trial.by_daemon(shell.live)
-        risks = list((shell.live.call("status").get("quorum") or {}).get("risks") or ())
+        risks = list(StatusAnswer.ask(shell.live).quorum.risks)
         if not shell.host:
             risks += wrong_files(shell.live.target, shell.run_dir)
             risks += [f"{item.element}: {item.message}" for item in self_starting.find(shell.live.query_cib())]

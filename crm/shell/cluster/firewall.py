@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from agents.checks.port_probe import Answer, knock, opening_commands
+from crm.api.status_answer import StatusAnswer
 from crm.config import ports
 from crm.config.model import ABSENT, Config, Endpoint
 from crm.shell.session import ShellError
@@ -96,10 +97,10 @@ def warn_of_unheard(shell: Shell, config: Config, trials: Sequence[Trial]) -> No
 
     def unheard() -> str:
         try:
-            members = (shell.live.call("status").get("view") or {}).get("members", ())
+            members = StatusAnswer.ask(shell.live).members
         except ApiError, ShellError:
-            members = ()
-        return " and ".join(sorted(running - {each["name"] for each in members}))
+            members = []
+        return " and ".join(sorted(running - set(members)))
 
     if running and (names := catching_up.wait(unheard, HEARD_S)):
         text = f"this node has not met {names} within {HEARD_S} s; a firewall is the usual cause (crm cluster doctor)"

@@ -33,11 +33,12 @@ def examine(shell: Shell) -> Verdict:
     """Return the verdict about the cluster and about this node."""
     about = shell.live.overview()
     known: list[HostProblem] = []
-    for node, rows in () if shell.host else about.get("conditions", {}).items():
-        renewed = (Topic.FENCING, Topic.NODE) if node == about["node"] else (Topic.FENCING,)
+    conditions_kept = dict(about.conditions)
+    for node, rows in () if shell.host else about.conditions.items():
+        renewed = (Topic.FENCING, Topic.NODE) if node == about.node else (Topic.FENCING,)
         known += (HostProblem.of(each) for row in rows if row["kind"] in renewed for each in row["obstacles"])
-        rows[:] = [each for each in rows if each["kind"] not in renewed]
-    status = read(shell.live.query_cib(), about, int(time.time()))
+        conditions_kept[node] = tuple(each for each in rows if each["kind"] not in renewed)
+    status = read(shell.live.query_cib(), about.changed(conditions=conditions_kept), int(time.time()))
     own = () if shell.host else _of_this_machine(shell, status, known)
     return Verdict.of((*status.verdict.findings, *assessed(status, own)))
 

@@ -2,15 +2,16 @@
 
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 lazy import pwd
 
 import typer
 from lxml import etree
 
+from crm.api.status_answer import StatusAnswer
 from crm.shell.cluster import init_options as options
 from crm.shell.cluster import service
 from crm.shell.cluster.daemons import answers, bring_up, running_processes
@@ -273,7 +274,7 @@ def check_replaceable(config: str, *, force: bool, restarts: bool) -> None:
     session = LiveSession(_run_dir_of(config))
     if not answers(session):
         return
-    about, cib = session.call("status"), session.query_cib()
+    about, cib = StatusAnswer.ask(session), session.query_cib()
     session.close()
     if reason := in_use(about, cib):
         raise ShellError(f"{reason}; let it leave first:  {program()} cluster stop")
@@ -283,20 +284,20 @@ def check_replaceable(config: str, *, force: bool, restarts: bool) -> None:
         )
 
 
-def in_use(about: Mapping[str, Any], cib: etree._Element) -> str:
+def in_use(about: StatusAnswer, cib: etree._Element) -> str:
     """Return the reason why this node must stay in its cluster for now; "" if there is none.
 
     `about` is the answer of the API's `status`. A node that has never joined is not in the CIB, and is no reason.
     """
-    here = about["node"]
-    members = {each["name"] for each in (about.get("view") or {}).get("members", [])}
+    here = about.node
+    members = set(about.members)
     known = [node.get("uname", "") for node in cib.iterfind("configuration/nodes/node") if node.get("type") != "remote"]
     others = [name if name in members else f"{name} (not here now)" for name in {*known, *members} - {here}]
     if others:
-        return f"this node is in the cluster {about['cluster']} with {', '.join(sorted(others))}"
+        return f"this node is in the cluster {about.cluster} with {', '.join(sorted(others))}"
     nodes = (node for node in unpack(cib, int(time.time())).nodes if node.name == here)
     services = dict.fromkeys(leaf.top.id for node in nodes for leaf in services_on(node))
-    return f"this node runs {', '.join(services)} in the cluster {about['cluster']}" if services else ""
+    return f"this node runs {', '.join(services)} in the cluster {about.cluster}" if services else ""
 
 
 def _run_dir_of(config: str) -> str | None:

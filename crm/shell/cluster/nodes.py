@@ -5,6 +5,7 @@ from typing import Annotated, Any, Final
 import typer
 
 from crm.admin.verbs.nodes import check_left_nothing
+from crm.api.status_answer import StatusAnswer
 from crm.cib import connections
 from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import app, program
@@ -151,7 +152,7 @@ def _cost(shell: Shell, node: str) -> str:
 
 
 def _is_member(shell: Shell, node: str) -> bool:
-    return any(each["name"] == node and each.get("member") for each in shell.live.call("status")["nodes"])
+    return any(each.name == node and each.member for each in StatusAnswer.ask(shell.live).nodes)
 
 
 def _check_absent(shell: Shell, node: str, named: list[str] | None) -> None:
@@ -159,9 +160,9 @@ def _check_absent(shell: Shell, node: str, named: list[str] | None) -> None:
 
     Its vigil.toml would keep the old list of nodes.
     """
-    nodes: list[dict[str, Any]] = shell.live.call("status")["nodes"]
+    nodes = StatusAnswer.ask(shell.live).nodes
     remote = connections.remote_nodes(shell.session.query_cib())
-    absent = [str(each["name"]) for each in nodes if not each.get("member") and each["name"] not in {node, *remote}]
+    absent = [each.name for each in nodes if not each.member and each.name not in {node, *remote}]
     missing = [name for name in absent if name not in (named or ())]
     if missing:
         raise ShellError(
@@ -193,7 +194,7 @@ def _check_new_name(shell: Shell, name: str) -> None:
 
 def _check_other(shell: Shell, node: str, operation: str) -> None:
     """Raise ShellError if the command runs on this node. The node would leave before the command has ended."""
-    if node == shell.live.call("status").get("node"):
+    if node == StatusAnswer.ask(shell.live).node:
         raise ShellError(f"{node} is this node: ask another one to {operation} it")
 
 

@@ -21,13 +21,14 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.target import edit
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import updates
 from crm.shell.cluster import rolling_state
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
@@ -193,9 +194,8 @@ def _progress_of(stored: updates.Update, run: str, keys: Keyring) -> Progress:
 
 def _is_member(session: LiveSession) -> bool:
     """Return whether this node has joined a cluster that makes decisions."""
-    about = session.call("status")
-    online = any(each["name"] == about["node"] and each["state"] == "online" for each in about["nodes"])
-    return online and bool(about["dc"] and about["quorum"]["quorate"])
+    about = StatusAnswer.ask(session)
+    return about.node in about.online and bool(about.dc and about.quorum.quorate)
 
 
 def _await_member(session: LiveSession, limit_s: int) -> None:
@@ -374,7 +374,7 @@ class Worker:
         """Wait until the cluster has checked what the update has done to the last node. A slow check is no problem."""
         session = self._shell.live
         if occasion := updates.occasion(session.query_cib()):
-            _holds(session, lambda: updating.is_inspected(session.call("status"), occasion), SETTLE_S)
+            _holds(session, lambda: updating.is_inspected(StatusAnswer.ask(session), occasion), SETTLE_S)
 
     def _warn(self) -> None:
         """Print the warnings of health with which the update goes on, each once."""
@@ -392,11 +392,10 @@ class Worker:
 
     def incarnation(self, node: str) -> int:
         try:
-            members: Sequence[dict[str, Any]] = (self._shell.live.call("status").get("view") or {}).get("members", ())
+            return StatusAnswer.ask(self._shell.live).find_incarnation(node) or 0
         except ApiError:
             self._shell.live.close()
             return 0
-        return next((int(each["incarnation"]) for each in members if each["name"] == node), 0)
 
     def _sh(self, node: str, command: str) -> subprocess.CompletedProcess[bytes]:
         if node == self._here:
@@ -416,4 +415,4 @@ def problems(session: LiveSession) -> tuple[str, ...]:
 
 def states(session: LiveSession) -> dict[str, str]:
     """Return the state of each node: online, pending, offline, unclean."""
-    return {str(node["name"]): str(node["state"]) for node in session.call("status")["nodes"]}
+    return {node.name: node.state for node in StatusAnswer.ask(session).nodes}

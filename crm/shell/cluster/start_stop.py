@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from crm.api.status_answer import StatusAnswer
 from crm.health.self_check.processes import lack_vigild
 from crm.shell.cluster import service
 from crm.shell.cluster.daemons import (
@@ -178,7 +179,7 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
 
 def _ask_to_leave(shell: Shell, *, force: bool) -> bool:
     """Print what will move away from this node, and ask its daemon to leave. Return False if the user declines."""
-    name = str(shell.live.call("status")["node"])
+    name = StatusAnswer.ask(shell.live).node
     command = Leave((name,))
     found = fresh_review(command, shell.live, measure=not (force or shell.force), tell=shell.warn)
     changes.tell_steps(shell, found)

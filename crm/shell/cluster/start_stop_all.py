@@ -8,6 +8,7 @@ import time
 from typing import Final
 
 from crm.admin.verbs import attributes
+from crm.api.status_answer import StatusAnswer
 from crm.shell.cluster import daemons, service
 from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import program
@@ -36,9 +37,9 @@ def stop(shell: Shell, *, force: bool) -> None:
     Raise ShellError if a service does not stop; then all nodes stay.
     """
     session = shell.live
-    about = session.call("status")
-    members = [str(each["name"]) for each in (about.get("view") or {}).get("members", ())]
-    everybody = Leave(tuple(str(each["name"]) for each in about["nodes"]))
+    about = StatusAnswer.ask(session)
+    members = about.members
+    everybody = Leave(tuple(each.name for each in about.nodes))
     staying = changes.left_on_node(review(everybody, session))
     question = f"Stop all {'other ' if staying else ''}services, and the cluster on {', '.join(members)}?"
     if not shell.sure(f"{staying} {question}".lstrip(), force, cost=staying):
@@ -103,4 +104,4 @@ def start(shell: Shell, config: str) -> None:
 
 
 def _online(shell: Shell) -> set[str]:
-    return {str(node["name"]) for node in shell.live.call("status")["nodes"] if node["state"] == "online"}
+    return StatusAnswer.ask(shell.live).online

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from crm.api.status_answer import StatusAnswer
 from crm.shell import for_programs
 from crm.shell.cluster.level import MARKS, app
 from crm.shell.for_programs import AsJson
@@ -143,7 +144,7 @@ def _say_newest_state(shell: Shell, answer: dict[str, Any]) -> None:
 
 def _confirm_off(shell: Shell, absent: list[str]) -> None:
     """Confirm that nodes are off. The administrator has just said so, and the cluster need not fence them."""
-    lost = {str(node["name"]) for node in shell.live.call("status")["nodes"] if node.get("state") == "unclean"}
+    lost = {node.name for node in StatusAnswer.ask(shell.live).nodes if node.state == "unclean"}
     for name in absent:
         if name in lost:
             shell.live.call("node.confirm_fenced", node=name)

@@ -2,7 +2,7 @@
 
 import time
 from dataclasses import asdict
-from typing import Annotated, Any, Final, cast
+from typing import Annotated, Final, cast
 
 import typer
 
@@ -12,6 +12,7 @@ from crm.admin.verbs.fence import fencing as verbs
 from crm.admin.verbs.fence.fencing import NodeReview, Review
 from crm.admin.verbs.target import Target
 from crm.api.client import Client
+from crm.api.status_answer import FenceRequest
 from crm.health.status.fence_notices import on_due_in_words
 from crm.shell import for_programs
 from crm.shell.commandline.level import make_level
@@ -187,17 +188,17 @@ def release(context: typer.Context) -> None:
     shell.say("living nodes may be fenced again")
 
 
-def sentence(entry: dict[str, Any]) -> str:
+def sentence(entry: FenceRequest) -> str:
     """Return an entry of the history as one line."""
-    when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(entry["began"]))
-    took = f" in {entry['ended'] - entry['began']} s" if entry.get("ended") else ""
-    outcome = {"done": "ok", "failed": "error"}.get(entry["outcome"], entry["outcome"])
-    by = f" by {entry['device']}" if entry["device"] else ""
-    where = f" on {entry['by']}" if entry.get("by") else ""
-    why = f", because {entry['reason']}" if entry["reason"] else ""
-    text = f": {entry['text']}" if entry["text"] and (entry["outcome"] != "done" or not entry["device"]) else ""
-    due = f"; {on_due_in_words(entry['on_due'])}" if entry.get("on_due") else ""
-    return f"{when}  {entry['target']} {entry['action']} {outcome}{by}{where}{took}{why}{text}{due}"
+    when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(entry.began))
+    took = f" in {entry.ended - entry.began} s" if entry.ended else ""
+    outcome = {"done": "ok", "failed": "error"}.get(entry.outcome, entry.outcome)
+    by = f" by {entry.device}" if entry.device else ""
+    where = f" on {entry.by}" if entry.by else ""
+    why = f", because {entry.reason}" if entry.reason else ""
+    text = f": {entry.text}" if entry.text and (entry.outcome != "done" or not entry.device) else ""
+    due = f"; {on_due_in_words(entry.on_due)}" if entry.on_due else ""
+    return f"{when}  {entry.target} {entry.action} {outcome}{by}{where}{took}{why}{text}{due}"
 
 
 def _seconds(duration_ms: int) -> str:

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from lxml import etree
@@ -18,6 +18,7 @@ from crm.admin.editing.grammar.words import attribute as pair_text
 from crm.admin.verbs import attributes
 from crm.admin.verbs import nodes as verbs
 from crm.api.node_names import spelled
+from crm.api.status_answer import StatusAnswer
 from crm.cib import connections, xml
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
@@ -311,10 +312,10 @@ def refuse_if_there(shell: Shell, name: str) -> None:
     """Raise ShellError or VerbError if a node is a member, or may still run services."""
     if not shell.session.live:
         return
-    nodes: list[dict[str, Any]] = shell.session.call("status").get("nodes", [])
-    if any(each.get("name") == name and each.get("member") for each in nodes):
+    nodes = StatusAnswer.ask(shell.session).nodes
+    if any(each.name == name and each.member for each in nodes):
         raise ShellError(f"{name} is in the cluster; stop it first: crm cluster stop, on {name}")
-    if any(each.get("name") == name and each.get("state") == "unclean" for each in nodes):
+    if any(each.name == name and each.state == "unclean" for each in nodes):
         # Without the node's state, its resources would start elsewhere although they may still run there.
         raise ShellError(
             f"{name} is lost and not known to be off; fence it (crm node fence {name} off), or, "

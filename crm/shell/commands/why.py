@@ -10,6 +10,7 @@ import typer
 from lxml import etree
 
 from crm.admin.editing.grammar.resources import RESOURCE_TAGS
+from crm.api.status_answer import StatusAnswer
 from crm.shell import for_programs
 from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
@@ -92,7 +93,7 @@ def _unknown(cib: etree._Element, resource: str, node: str | None, name: str) ->
 def _past(shell: Shell, text: str) -> tuple[etree._Element, int]:
     """Return the input of the last decision before that time, and the time of the decision."""
     moment = _moment(text)
-    folder = Path(shell.live.call("status")["cib"]["folder"]).parent / "pengine"
+    folder = Path(StatusAnswer.ask(shell.live).cib.folder).parent / "pengine"
     # Each file is written right after its decision. The numbers in the names may start again, so they give no order.
     files = sorted(folder.glob("pe-*.bz2"), key=lambda path: path.stat().st_mtime, reverse=True)
     for path in files:

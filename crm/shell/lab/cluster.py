@@ -32,6 +32,7 @@ from crm.shell.lab.layout import (
     TieBreaker,
     Timers,
 )
+lazy from crm.api.status_answer import StatusAnswer
 
 KEEPER_LIMIT_S = 60.0
 POLL_S = 0.05
@@ -312,16 +313,14 @@ def online(lab: Lab) -> set[str]:
 
 def online_at(lab: Lab, node: str) -> set[str]:
     """Return the members that this node's daemon reports as online. Empty when it does not answer."""
-    answer = status(lab, node)
-    return (
-        {each["name"] for each in answer["nodes"] if each["state"] == "online" and each["member"]} if answer else set()
-    )
+    answer = StatusAnswer.decode(status(lab, node) or {})
+    return answer.online.intersection(answer.members)
 
 
 def view_at(lab: Lab, node: str) -> str:
     """Return the id of the node's view. Empty if its crm has no view or does not answer."""
-    answer = status(lab, node)
-    return str(answer["view"]["id"]) if answer and answer["view"] else ""
+    view = StatusAnswer.decode(status(lab, node) or {}).view
+    return view.id if view else ""
 
 
 def wait_for(condition: Callable[[], bool], limit_s: float, what: str) -> float:

@@ -14,6 +14,7 @@ from typing import Final
 from rich.text import Text
 
 from crm.admin.verbs.replicas.replication import Progress
+from crm.api.status_answer import FenceRequest
 from crm.health.row import Level
 from crm.health.status import containers, last_served
 from crm.health.status.conditions import age_text
@@ -23,7 +24,6 @@ from crm.health.status.model import (
     Ban,
     ClusterStatus,
     Failure,
-    Fencing,
     NodeStatus,
     Notice,
     ResourceStatus,
@@ -394,7 +394,7 @@ def _fail_count(resource: str, count: str, threshold: str, nodes: list[str], ban
 
 
 def _fencing(status: ClusterStatus, style: Style) -> Iterable[Text]:
-    told: list[tuple[Fencing, int]] = []
+    told: list[tuple[FenceRequest, int]] = []
     for event in status.fencing:
         last, times = told[-1] if told else (None, 0)
         if last is not None and event.outcome == "failed" and _same_failure(event, last):
@@ -405,11 +405,11 @@ def _fencing(status: ClusterStatus, style: Style) -> Iterable[Text]:
         yield from wrapped(_fencing_line(event, times, status, style), style, 6)
 
 
-def _same_failure(one: Fencing, other: Fencing) -> bool:
+def _same_failure(one: FenceRequest, other: FenceRequest) -> bool:
     return (one.target, one.action, one.outcome, one.text) == (other.target, other.action, other.outcome, other.text)
 
 
-def _fencing_line(event: Fencing, times: int, status: ClusterStatus, style: Style) -> Text:
+def _fencing_line(event: FenceRequest, times: int, status: ClusterStatus, style: Style) -> Text:
     look = {"done": "green", "failed": "bold red"}.get(event.outcome, "cyan")
     mark = {"done": style.glyphs.on, "failed": style.glyphs.bad}.get(event.outcome, style.glyphs.busy)
     line = Text("  ")

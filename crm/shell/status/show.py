@@ -5,10 +5,9 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, Final
+from typing import Final
 
 lazy from rich.console import Console, Group
 lazy from rich.live import Live
@@ -31,7 +30,7 @@ SETTLE_S: Final = 0.1
 
 def get(session: Session, *, full: bool = False) -> ClusterStatus:
     """Return the current status. `full`: with the logs of its containers."""
-    overview: Mapping[str, Any] | None = session.overview() if isinstance(session, LiveSession) else None
+    overview = session.overview() if isinstance(session, LiveSession) else None
     cib = session.query_cib()
     now = int(time.time())
     if overview is None:

@@ -58,13 +58,13 @@ def show(session: Session, words: Sequence[str] = ()) -> None:
 
 def _lines(session: Session, words: Sequence[str]) -> list[str]:
     """Return crm_mon's text. For a running cluster without words, add Vigil's headline and notices."""
-    about: dict[str, Any] | None = session.overview() if isinstance(session, LiveSession) else None
+    about = session.overview() if isinstance(session, LiveSession) else None
     cib = session.query_cib()
     state = state_in(cib)
     lines = report(
         state,
         _view(words, _software(cib, live=session.live)),
-        (about or {}).get("fencing", {}).get("history", ()),
+        about.fencing.history if about else (),
     )
     if about is None or words:
         return lines

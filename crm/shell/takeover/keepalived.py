@@ -27,6 +27,7 @@ from agents.runner.paths import AgentPaths
 from crm import config as configuration
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.verbs.target import edit, open_target
+from crm.api.status_answer import StatusAnswer
 from crm.cib import schema, xml
 from crm.cib.replication import initial
 from crm.cib.replication.store import CibStore
@@ -423,7 +424,7 @@ def _configure(shell: Shell, step: Callable[[Configuration, ChangeOver], None], 
 
 
 def _online(shell: Shell) -> set[str]:
-    return {each["name"] for each in shell.live.call("status")["nodes"] if each["state"] == "online"}
+    return StatusAnswer.ask(shell.live).online
 
 
 def _states(shell: Shell, node: str) -> set[str]:

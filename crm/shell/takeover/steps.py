@@ -13,6 +13,7 @@ from crm import config as configuration
 from crm.admin.editing.configuration import Mode
 from crm.admin.verbs.target import Target, edit
 from crm.api.client import COMMANDS_FOLDER, socket_path
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.settings import Reader
 from crm.config import ports
@@ -203,7 +204,7 @@ def _configured(shell: Shell, ran: dict[str, Any]) -> bool:
 def _wait_for_all(shell: Shell) -> None:
     deadline = time.monotonic() + JOIN_LIMIT_S
     while True:
-        missing = [str(node["name"]) for node in shell.live.call("status")["nodes"] if node["state"] != "online"]
+        missing = [node.name for node in StatusAnswer.ask(shell.live).nodes if node.state != "online"]
         if not missing:
             return
         if time.monotonic() > deadline:

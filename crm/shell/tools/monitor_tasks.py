@@ -8,13 +8,13 @@ first look reports nothing. Alerts (docs/guide/alerts.md) do the same without de
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any
 
 from lxml.etree import _Element
 
 from agents.types import ExecStatus, OcfCode
+from crm.api.status_answer import FenceRequest
 from crm.cib.history import read_entry
 from crm.shell.tools import exits
 from crm.shell.tools.command import Failure
@@ -28,7 +28,7 @@ class Watcher:
         self.recipient = recipient
         self._known: set[tuple[str, ...]] | None = None
 
-    def look(self, cib: _Element, fencing: list[dict[str, Any]]) -> None:
+    def look(self, cib: _Element, fencing: Iterable[FenceRequest]) -> None:
         """Report all operations and fencing that have ended since the last look."""
         if not self.agent:
             return
@@ -69,15 +69,15 @@ def _operations(cib: _Element) -> Iterator[tuple[tuple[str, ...], dict[str, str]
             )
 
 
-def _fencings(history: list[dict[str, Any]]) -> Iterator[tuple[tuple[str, ...], dict[str, str]]]:
+def _fencings(history: Iterable[FenceRequest]) -> Iterator[tuple[tuple[str, ...], dict[str, str]]]:
     for each in history:
-        if each["outcome"] != "pending":
-            ok = each["outcome"] == "done"
-            text = f"Operation {each['action']} of {each['target']}: {'OK' if ok else each['text'] or 'failed'}"
+        if each.outcome != "pending":
+            ok = each.outcome == "done"
+            text = f"Operation {each.action} of {each.target}: {'OK' if ok else each.text or 'failed'}"
             yield (
-                ("fencing", str(each["target"]), str(each["ended"])),
+                ("fencing", each.target, str(each.ended)),
                 {
-                    "node": str(each["target"]),
+                    "node": each.target,
                     "task": "st_notify_fence",
                     "rsc": "",
                     "desc": text,

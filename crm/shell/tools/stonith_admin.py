@@ -8,8 +8,7 @@ the configuration.
 import os
 import sys
 import time
-from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 from crm.admin.verbs.xmltext import element, escape
 from crm.api.node_names import spelled
@@ -25,6 +24,7 @@ lazy from crm.admin.verbs.nodes import spelled_in, why_unknown
 lazy from crm.admin.verbs.overview.words import fencing_sentence
 lazy from crm.admin.verbs.run_agent import validate_device
 lazy from crm.admin.verbs.target import read
+lazy from crm.api.status_answer import FenceRequest, StatusAnswer
 lazy from crm.shell.tools.resources.installed import described
 
 NAME: Final = "stonith_admin"
@@ -228,18 +228,18 @@ def _targets(cluster: Cluster, device: str) -> list[str]:
     return list(answer["hosts"])
 
 
-def _records(cluster: Cluster) -> list[dict[str, Any]]:
-    return list(cluster.call("status")["fencing"]["history"])
+def _records(cluster: Cluster) -> list[FenceRequest]:
+    return list(StatusAnswer.ask(cluster).fencing.history)
 
 
-def _records_of(cluster: Cluster, node: str, given: Given) -> list[dict[str, Any]]:
+def _records_of(cluster: Cluster, node: str, given: Given) -> list[FenceRequest]:
     """Return the history of one node. Warn if neither the history nor the cluster knows the name.
 
     That is no error, because a script may ask about a node that it removed.
     """
     records = _records(cluster)
-    node = spelled(node, (record["target"] for record in records))
-    found = [record for record in records if record["target"] == node]
+    node = spelled(node, (record.target for record in records))
+    found = [record for record in records if record.target == node]
     if not found and not given.has("quiet"):
         cib = read(cluster)
         if unknown := why_unknown(cib, spelled_in(cib, node)):
@@ -253,14 +253,14 @@ def _last(cluster: Cluster, node: str, by_id: bool, given: Given) -> None:
         if node not in names:
             raise Failure(f"no node has the id {node}", exits.NOSUCH)
         node = names[node]
-    done = [each["ended"] for each in _records_of(cluster, node, given) if _ended_life(each)]
+    done = [each.ended for each in _records_of(cluster, node, given) if _ended_life(each)]
     when = _when(max(done)) if done else "never"
     print(f"Node {node} last fenced at: {when}")
     given.answer(element("last-fenced", {"target": node, "when": when}))
 
 
-def _ended_life(record: Mapping[str, Any]) -> bool:
-    return bool(record["outcome"] == "done" and record["ended"] and record["action"] != "on")
+def _ended_life(record: FenceRequest) -> bool:
+    return bool(record.outcome == "done" and record.ended and record.action != "on")
 
 
 def _history(cluster: Cluster, wanted: str, given: Given) -> None:
@@ -272,25 +272,25 @@ def _history(cluster: Cluster, wanted: str, given: Given) -> None:
             print(f"cleaning up fencing-history{'' if everybody else f' for node {wanted}'}")
         return
     if not given.has("verbose"):
-        last = {record["target"]: record for record in records if record["outcome"] == "done"}
-        records = [record for record in records if record is last.get(record["target"])]
+        last = {record.target: record for record in records if record.outcome == "done"}
+        records = [record for record in records if record is last.get(record.target)]
     for record in records:
-        print((record["ended"] or record["began"]) if quiet else fencing_sentence(record))
+        print((record.ended or record.began) if quiet else fencing_sentence(record))
     summary = f"{len(records)} event{'' if len(records) == 1 else 's'} found"
     _listing(given, [_event(record) for record in records], "fencing history", summary)
 
 
-def _event(record: Mapping[str, Any]) -> str:
-    outcome = {"done": "success"}.get(record["outcome"], record["outcome"])
+def _event(record: FenceRequest) -> str:
+    outcome = {"done": "success"}.get(record.outcome, record.outcome)
     values = {
         "status": outcome,
-        "exit-reason": record["text"] if outcome == "failed" else "",
-        "delegate": record.get("by", ""),
-        "action": record["action"],
-        "target": record["target"],
-        "client": record.get("client", "") or "vigil",
-        "origin": record.get("origin", "") or "vigil",
-        "completed": _when(record["ended"]) if record["ended"] else "",
+        "exit-reason": record.text if outcome == "failed" else "",
+        "delegate": record.by,
+        "action": record.action,
+        "target": record.target,
+        "client": record.client or "vigil",
+        "origin": record.origin or "vigil",
+        "completed": _when(record.ended) if record.ended else "",
     }
     return element("fence_event", {name: value for name, value in values.items() if value})
 

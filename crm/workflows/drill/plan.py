@@ -10,6 +10,7 @@ from crm.admin.verbs import unmanaged
 from crm.admin.verbs.replicas import catching_up, databases
 from crm.admin.verbs.resources import find, find_node, state_of
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import NO_DAEMON, StatusAnswer
 from crm.forecast.review.command import review
 from crm.health.checks.results import Results
 from crm.health.status import maintenance_pages, updating
@@ -84,7 +85,7 @@ def check_ready(target: Target, state: ClusterState, subject: DrilledService) ->
     name = subject.name
     lease.check_no_other(state.cib)
     problems = [*obstacles.unsettled(state), *filter(None, (unmanaged.reason(state.cib, p) for p in subject.pieces))]
-    if updating.read(state, target.call("status")) is not None:
+    if updating.read(state, StatusAnswer.ask(target)) is not None:
         problems.append("an update of the cluster has not ended; see:  crm status")
     numbers = related(state.cib)
     pages = (each for each in maintenance_pages.read(state) if numbers.get(each.subject) == numbers.get(name))
@@ -98,7 +99,7 @@ def check_ready(target: Target, state: ClusterState, subject: DrilledService) ->
 
 def _spares(state: ClusterState, subject: DrilledService, home: str, named: Sequence[str]) -> list[str]:
     """Return the other nodes that are meant to run the service."""
-    name, results = subject.name, Results(state, {})
+    name, results = subject.name, Results(state, NO_DAEMON)
     top = find(state, name)
     first = (each.container for each in getattr(top, "replicas", ()))
     leaf = next(first, None) or top.leaves()[0]

@@ -17,6 +17,7 @@ from agents.common.net.health_check import is_maintenance_page, url_of
 from agents.services.units.facts import DNS_CHECK
 from crm.admin.verbs.lifecycle import resource_in
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.cib.settings import Reader
 from crm.health.checks.client_answers import FIRST_RANDOM_PORT
 from crm.health.proof import Evidence, Proof, commands_for, is_command, judge, show_check
@@ -194,6 +195,6 @@ def _sockets(target: Target, state: ClusterState, own: Sequence[Service], home: 
     """Return the sockets of the resources that are no units, from their parameters and the members' checks."""
     units = {one.get("id") for each in own for one in each.units.values()}
     names = {name for each in own for name in each.members} - units
-    rows = (target.call("status").get("conditions") or {}).get(home, ())
+    rows = StatusAnswer.ask(target).conditions.get(home, ())
     checked = sockets_of(((host, port) for row in rows if row["subject"] in names for host, port in row["listens"]), ())
     return (*ports.configured(Reader(state.cib), own), *checked)

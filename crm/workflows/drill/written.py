@@ -8,6 +8,7 @@ from agents.services.units import dispensable
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find_node, state_of
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.health.status import left_behind
 from crm.health.status.left_behind import Left
 from crm.policy.reasons.words import listed
@@ -39,7 +40,7 @@ def judge(
         return " ".join(left_behind.catch_up(target, units, nodes, time.monotonic() - asked_s))
 
     unknown = filter(None, [catching_up.wait(unchecked, patience_s, tell)])
-    writes = left_behind.Writes(state, target.call("status"), units)
+    writes = left_behind.Writes(state, StatusAnswer.ask(target), units)
     failures = (*(_sentence(each, spares) for each in writes.left), *unknown, *writes.blind(nodes))
     unobserved = [each for each in nodes if writes.observed_s(each) is None and not writes.blind([each])]
     doubt = (

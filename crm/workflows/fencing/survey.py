@@ -10,6 +10,7 @@ from agents.providers.table import PROVIDERS
 from crm.admin.verbs import quorum
 from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.target import Target
+from crm.api.status_answer import StatusAnswer
 from crm.workflows.fencing.ways import CONTROLLERS, DISK, HYPERVISORS, RENTED, WATCHDOG, WAYS, NotPossible, Way
 
 EXCLUSIVE: Final = ("arbiter", "qdisk")
@@ -139,7 +140,7 @@ def attendance(target: Target) -> tuple[list[str], list[str]]:
 
 def look(target: Target, watchdogs: Mapping[str, str] | None = None) -> Site:
     """Ask all members. Raise NotPossible if one is absent: new fencing would switch it off at once, and untested."""
-    status = target.call("status")
+    status = StatusAnswer.ask(target)
     names, absent = attendance(target)
     problems = [
         f"{name} is not online. Switch it on, also at its plug. If it has never joined:  crm cluster invite {name}"
@@ -159,4 +160,4 @@ def look(target: Target, watchdogs: Mapping[str, str] | None = None) -> Site:
             machines[name] = Machine(**{each.name: found[each.name] for each in fields(Machine) if each.name in found})
     if problems:
         raise NotPossible(NOT_YET, problems)
-    return Site(status["cluster"], status["node"], machines, fencing.may_duel(target)[0], fencing.is_virtual_machine())
+    return Site(status.cluster, status.node, machines, fencing.may_duel(target)[0], fencing.is_virtual_machine())

@@ -15,6 +15,7 @@ from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.core.fencing.fence_methods import Kind as Means
 from crm.core.fencing.fence_methods import NodeReview
 from crm.forecast.review.command import review
@@ -95,30 +96,28 @@ def _try(trial: Trial, refused: frozenset[Kind], run: Run) -> None:
     if cost := catching_up.wait(lambda: sentences(review(Fence(node), target).costs(refused)), CALM_S, tell):
         raise NotPossible(f"{node} was not tested, and the set-up has stopped", [cost])
     tell(f"Testing {node} ...")
-    before, failed = _incarnation(target, node), f"the test of {node} has failed, so the set-up has stopped"
+    before, failed = (
+        StatusAnswer.ask(target).find_incarnation(node),
+        f"the test of {node} has failed, so the set-up has stopped",
+    )
     try:
         target.call("fencing.trial", node=node, agent=trial.agent, parameters=dict(trial.parameters))
     except ApiError as error:
         raise NotPossible(failed, [error.message]) from None
     tell(f"ok: {node} went down, and no other node.")
     _await_return(target, node, tell, is_rented=trial.agent == FENCE_AGENT)
-    if _incarnation(target, node) in (before, None):
+    if StatusAnswer.ask(target).find_incarnation(node) in (before, None):
         raise NotPossible(
             failed, [f"{node} was silent, but has not restarted. Does the device power its network switch?"]
         )
     tell(f"ok: {node} is back.")
 
 
-def _incarnation(target: Target, node: str) -> int | None:
-    members = (target.call("status")["view"] or {}).get("members", ())
-    return next((int(each["incarnation"]) for each in members if each["name"] == node), None)
-
-
 def _await_return(target: Target, node: str, tell: Tell, *, is_rented: bool) -> None:
     advice = "look at it in the provider's console" if is_rented else "set its BIOS to start when the power returns"
 
     def absent() -> str:
-        back = any(each["name"] == node and each["state"] == "online" for each in target.call("status")["nodes"])
+        back = node in StatusAnswer.ask(target).online
         return "" if back else f"{node} starts again. If it stays off, {advice}."
 
     if catching_up.wait(absent, fencing.RETURN_S, tell):

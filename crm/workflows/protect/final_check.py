@@ -11,6 +11,7 @@ from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, places, state_in
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.cib.settings import Reader
 from crm.forecast.rehearsal.inputs import of_cluster
 from crm.forecast.rehearsal.run import Rehearser
@@ -44,7 +45,7 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
         why = unmanaged.reason(cib, name) or "the cluster has not recovered it yet"
         return Report((), (f"{', '.join(stopped)} does not run on {home}: {why}.",), proof=Grade.FAILED)
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
-    writes = Writes(state, target.call("status"), service.members)
+    writes = Writes(state, StatusAnswer.ask(target), service.members)
     left = tuple(f"A failover would leave the data in {each.path} behind. See:  crm status" for each in writes.left)
     words = ports.words_for(Reader(cib), [service])
     known = Evidence(name, home, (design.ip,) if design.ip else (), checks=design.checks, left=left, protect=words)

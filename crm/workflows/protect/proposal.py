@@ -33,6 +33,7 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.health.checks.required_checks import foreign_places
@@ -167,7 +168,7 @@ def _unchecked(target: Target, name: str) -> str:
         for each in service.units.values()
         if each.get("class") == "systemd"
     }
-    for node, rows in (target.call("status").get("conditions") or {}).items():
+    for node, rows in StatusAnswer.ask(target).conditions.items():
         if rows and not units <= {each["subject"] for each in rows if each["kind"] == Topic.UNIT and each["checked"]}:
             return str(node)
     return ""

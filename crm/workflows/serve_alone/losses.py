@@ -6,12 +6,13 @@ loss is stated as the worst case, and a keeper that later finds something worse 
 """
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from agents.common.formats import mirror_attributes
 from agents.common.formats.replication_record import Condition
+from crm.api.status_answer import NO_DAEMON, StatusAnswer
 from crm.health.availability.last_served import LastServed
 from crm.health.checks.results import Results
 from crm.health.status import last_node
@@ -42,9 +43,9 @@ class Loss:
         return condition in _UNINFORMED or (self.was_behind and condition in _BEHIND)
 
 
-def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Loss]:
+def read(state: ClusterState, about: StatusAnswer) -> Iterator[Loss]:
     """Yield a loss for each service that should run, and for each of its replicated data."""
-    here, owners, results = about["node"], service_parts.owners(state.cib), Results(state, {})
+    here, owners, results = about.node, service_parts.owners(state.cib), Results(state, NO_DAEMON)
     inner, every = {*owners, *service_parts.accessories(state.cib)}, copies.read(state)
     for top in (each for each in state.resources if each.id not in inner and _is_service(each)):
         own = [data for data in every if owners.get(data.clone.id, data.clone.id) == top.id]
@@ -62,8 +63,8 @@ def _is_service(top: Resource) -> bool:
     return bool(top.leaves()) and not top.removed and all(leaf.standard != "stonith" for leaf in top.leaves())
 
 
-def _of_data(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
-    here, away = about["node"], listed(last_node.absent(data.state, about))
+def _of_data(service: str, data: Copies, about: StatusAnswer) -> Loss:
+    here, away = about.node, listed(last_node.absent(data.state, about))
     if any(node.name == here for node in data.primaries):
         return Loss(service, f"serves on {here} already")
     if data.volume:
@@ -87,8 +88,8 @@ def _of_data(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
     return Loss(service, text, data.name, was_behind=bool(record.slack))
 
 
-def _of_volume(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
-    here, away = about["node"], listed(last_node.absent(data.state, about))
+def _of_volume(service: str, data: Copies, about: StatusAnswer) -> Loss:
+    here, away = about.node, listed(last_node.absent(data.state, about))
     later = f"all that {away} wrote {_last_seen(data, about)}"
     ban = data.ban_of(data.state.nodes_by_name[here.lower()])
     if ban is None:
@@ -100,9 +101,9 @@ def _of_volume(service: str, data: Copies, about: Mapping[str, Any]) -> Loss:
     return Loss(service, text, data.name, was_behind=True)
 
 
-def _last_seen(data: Copies, about: Mapping[str, Any]) -> str:
+def _last_seen(data: Copies, about: StatusAnswer) -> str:
     """Return since when this node knows nothing of some data."""
-    served = LastServed.of_json(about.get("served") or {})
+    served = LastServed.of_json(about.served or {})
     at_ms = max(served.last([data.name], node.name).at_ms for node in data.state.nodes)
     when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at_ms / 1000))
-    return f"after {when}, when {about['node']} last saw it serve" if at_ms else f"since {about['node']} left"
+    return f"after {when}, when {about.node} last saw it serve" if at_ms else f"since {about.node} left"

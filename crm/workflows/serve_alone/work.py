@@ -22,6 +22,7 @@ from crm.admin.verbs.problems import NOT_SO, UNSAFE, VerbError
 from crm.admin.verbs.replicas import catching_up, databases
 from crm.admin.verbs.resources import find_node, state_in, state_of
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.forecast.review import outcome
 from crm.health.row import Health
 from crm.health.status import last_node, waiting
@@ -57,11 +58,11 @@ _PASSING: Final = frozenset(("", Condition.RECOVERING, mirror_attributes.Conditi
 
 def plan(target: Target, configuration: Configuration, limit_s: float = LIMIT_S) -> Work:
     """Return the work for the node that answers. Raise VerbError unless it is alone."""
-    state, about = state_in(configuration.base), target.call("status")
-    away, here = _check_alone(target, state, about), about["node"]
+    state, about = state_in(configuration.base), StatusAnswer.ask(target)
+    away, here = _check_alone(target, state, about), about.node
     _check_addresses(target, state, here)
     found, course = list(losses.read(state, about)), _Course(here, away, limit_s)
-    actions = [] if about["quorum"]["quorate"] else [Action("Go on without quorum.", course.end_wait, _VOTES_STAY)]
+    actions = [] if about.quorum.quorate else [Action("Go on without quorum.", course.end_wait, _VOTES_STAY)]
     if actions or any(node.unclean for node in state.nodes):
         actions.append(Action(f"Take {listed(away)} for off.", course.settle_absent, ""))
     for each in (each for each in found if each.data):
@@ -90,21 +91,18 @@ def _has_data(state: ClusterState, found: Sequence[Loss]) -> bool:
     return any(not _copies(state, each.data).volume for each in found if each.data)
 
 
-def _newest_state(about: Mapping[str, Any]) -> Iterator[str]:
-    last = about["quorum"].get("last_quorum")
-    if last and not about["quorum"]["quorate"]:
-        newer = listed(last["may_be_newer"]) if last["may_be_newer"] else ""
+def _newest_state(about: StatusAnswer) -> Iterator[str]:
+    last = about.quorum.last_quorum
+    if last and not about.quorum.quorate:
+        newer = listed(last.may_be_newer) if last.may_be_newer else ""
         better = f"{newer} may have newer data and a newer configuration. If you can, start that instead."
         yield better if newer else "The newest state is here: no other node has gone on after this one."
 
 
-def _check_alone(target: Target, state: ClusterState, about: Mapping[str, Any]) -> list[str]:
+def _check_alone(target: Target, state: ClusterState, about: StatusAnswer) -> list[str]:
     """Return the absent members. Raise VerbError if one is there, or may well be."""
-    here, members = (
-        about.get("node", "this node"),
-        [each["name"] for each in (about.get("view") or {}).get("members", ())],
-    )
-    if about.get("restricted"):
+    here, members = (about.node, about.members)
+    if about.restricted:
         raise VerbError(NOT_SO, "this needs the right to read the whole configuration")
     if not members:
         raise VerbError(NOT_SO, f"{here} is still starting, or stays out. See:  crm status")
@@ -112,8 +110,8 @@ def _check_alone(target: Target, state: ClusterState, about: Mapping[str, Any]) 
         raise VerbError(NOT_SO, f"{here} is not alone: it sees {listed(others)}. See:  crm status")
     if not (away := last_node.absent(state, about)):
         raise VerbError(NOT_SO, f"the cluster has no other node than {here}")
-    if trouble := about.get("own_network"):
-        text = f"{here} has no network: {trouble['text']}. The other nodes may well run. See:  {trouble['command']}"
+    if trouble := about.own_network:
+        text = f"{here} has no network: {trouble.text}. The other nodes may well run. See:  {trouble.command}"
         raise VerbError(UNSAFE, text)
     peers: Sequence[Mapping[str, Any]] = ()
     with suppress(ApiError):  # Messaging on corosync does not know.
@@ -143,9 +141,9 @@ class _Course:
     told: list[str] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
 
-    def _look(self, target: Target) -> tuple[ClusterState, Mapping[str, Any]]:
-        state, about = state_of(target), target.call("status")
-        if back := [each["name"] for each in (about.get("view") or {}).get("members", ()) if each["name"] != self.here]:
+    def _look(self, target: Target) -> tuple[ClusterState, StatusAnswer]:
+        state, about = state_of(target), StatusAnswer.ask(target)
+        if back := [each for each in about.members if each != self.here]:
             text = f"{listed(back)} is back, so no further copy is chosen. The cluster goes on by itself:  crm status"
             raise VerbError(NOT_SO, text)
         return state, about
@@ -154,8 +152,8 @@ class _Course:
         """Do what `crm cluster quorum unblock` does. If the votes are still too few, expect only the present ones."""
 
         def lacking() -> str:
-            found = self._look(run.target)[1]["quorum"]
-            return "" if found["quorate"] else f"{self.here} has no quorum: {found['reason']}"
+            found = self._look(run.target)[1].quorum
+            return "" if found.quorate else f"{self.here} has no quorum: {found.reason}"
 
         lacking()
         now = quorum.state(run.target)
@@ -232,7 +230,7 @@ class _Course:
             state, about = self._look(run.target)
             data, node = _copies(state, loss.data), find_node(state, self.here)
             seen[0] = node.attributes.get(CONDITION.format(data.name), "") if node in data.running else ""
-            if about["busy"] or seen[0] in _PASSING - {"", *PROMOTABLE}:
+            if about.busy or seen[0] in _PASSING - {"", *PROMOTABLE}:
                 idle_since = time.monotonic()
             is_final = bool(data.primaries) or seen[0] not in _PASSING
             is_stuck = time.monotonic() - idle_since > outcome.AGENTS_S

@@ -24,6 +24,7 @@ from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.fence.fence_survey import disks, on_corosync, survey
 from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import FenceRequest, Fencing, StatusAnswer
 from crm.cib import xml
 from crm.cib.states import state_of
 from crm.core.fencing.configuration import FenceConfiguration, read_configuration, where_running
@@ -228,11 +229,11 @@ def _disk_trouble(target: Target) -> str:
 
 def affected(target: Target, node: str) -> list[str]:
     """Return the resources that may run on a node. Raise VerbError if it is this node, or unknown."""
-    status = target.call("status")
-    names = [each["name"] for each in status["nodes"]]
+    status = StatusAnswer.ask(target)
+    names = [each.name for each in status.nodes]
     if node not in names:
         raise VerbError(errors.NOT_FOUND, f"Node '{node}' not found", subject="node", name=node, known=names)
-    if node == status["node"]:
+    if node == status.node:
         text = f"{node} is this node: it would not live to see the end; run it on another one"
         raise VerbError(NOT_SO, text, subject="node", known=[name for name in names if name != node])
     states = xml.elements(xml.section(read(target), xml.STATUS), "node_state")
@@ -267,7 +268,7 @@ def rehearse(target: Target, node: str, action: str = "reboot") -> Iterator[Step
     if action != "reboot":
         return
     while since() < RETURN_S * 1000:
-        state = next((each["state"] for each in target.call("status")["nodes"] if each["name"] == node), "")
+        state = next((each.state for each in StatusAnswer.ask(target).nodes if each.name == node), "")
         if state == "online":
             yield Step(f"{node} is back in the cluster", since())
             return
@@ -300,10 +301,9 @@ def _attempt(record: Mapping[str, Any]) -> tuple[str, str, str, bool, str]:
     return record["device"], record["action"], where, record["ok"], record.get("text", "")
 
 
-def history(target: Target, node: str | None = None) -> list[dict[str, Any]]:
-    """Return past and current fencing requests, the oldest first. The keys are those of the API's `fencing.history`."""
-    found: list[dict[str, Any]] = target.call("fencing.history", target=node)["history"]
-    return found
+def history(target: Target, node: str | None = None) -> tuple[FenceRequest, ...]:
+    """Return past and current fencing requests, the oldest first."""
+    return Fencing.decode(target.call("fencing.history", target=node)).history
 
 
 def forget(target: Target, node: str | None = None) -> None:

@@ -6,7 +6,6 @@ Read `text` first.
 a target.
 """
 
-from typing import Any
 lazy from importlib.metadata import version
 
 lazy from agents.common.ipc import errors
@@ -15,6 +14,7 @@ lazy from crm.admin.verbs.overview.text import DEFAULT, View, report
 lazy from crm.admin.verbs.overview.xmlform import document
 lazy from crm.admin.verbs.resources import state_of
 lazy from crm.admin.verbs.target import Target
+lazy from crm.api.status_answer import FenceRequest, StatusAnswer
 lazy from crm.policy.render.status import Detail
 
 
@@ -61,12 +61,11 @@ def xml_document(target: Target, request: str) -> str:
     return document(state_of(target), request)
 
 
-def fencing_history(target: Target) -> list[dict[str, Any]]:
+def fencing_history(target: Target) -> tuple[FenceRequest, ...]:
     """Return the fencing history, the newest first. Empty for a file."""
     try:
-        found: list[dict[str, Any]] = target.call("status")["fencing"]["history"]
+        return StatusAnswer.ask(target).fencing.history
     except ApiError as error:
         if error.code != errors.UNAVAILABLE:
             raise
-        return []
-    return found
+        return ()

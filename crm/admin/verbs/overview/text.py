@@ -41,6 +41,7 @@ from crm.policy.render.status import (
     node_lines,
     node_status,
 )
+lazy from crm.api.status_answer import FenceRequest
 
 SUMMARY: Final = ("stack", "dc", "times", "counts", "options")
 SECTIONS: Final = (
@@ -104,7 +105,7 @@ class View:
     """True to show the whole fencing history. False: only the newest entry of each target, action and outcome."""
 
 
-def report(state: ClusterState, view: View, fencing: Iterable[Mapping[str, Any]] = ()) -> list[str]:
+def report(state: ClusterState, view: View, fencing: Iterable[FenceRequest] = ()) -> list[str]:
     """Return the lines of the status report. `fencing`: requests as in the daemon's status, the newest first."""
     return _Report(state, view, list(fencing)).lines()
 
@@ -343,11 +344,11 @@ class _Report:
         told: set[tuple[str, str]] = set()
         later: dict[tuple[str, str], str] = {}
         for each in reversed(self.fenced) if self.has(section) else ():
-            kind = (each["target"], each["action"])
-            if each["outcome"] == outcome and (self.view.every_attempt or kind not in told):
+            kind = (each.target, each.action)
+            if each.outcome == outcome and (self.view.every_attempt or kind not in told):
                 told.add(kind)
                 yield f"  * {fencing_sentence(each)}{later.get(kind, '') if outcome == 'failed' else ''}"
-            if each["outcome"] == "done":
+            if each.outcome == "done":
                 ending = " (a person said later that it is off)" if by_word(each) else " (a later attempt succeeded)"
                 later.setdefault(kind, ending)
 

@@ -1,15 +1,16 @@
 """Provide words, times and values that all formats of an overview use."""
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from agents.types import OcfCode
 from crm.cib import xml
 from crm.cib.settings import Reader
 from crm.policy.constraints.read import read_constraints
 from crm.policy.model import ClusterState, HistoryEntry, LrmResource, Node, Primitive, Resource, Role
+lazy from crm.api.status_answer import FenceRequest
 
 _NOT_SHOWN: Final = ("#", "fail-count-", "last-failure-", "shutdown", "terminate", "standby")
 _DAY_MS: Final = 86_400_000
@@ -117,18 +118,18 @@ def connectivity(rsc: Primitive) -> tuple[str, int]:
     return given.get("name", "pingd"), each * len(given.get("host_list", "").split())
 
 
-def by_word(record: Mapping[str, Any]) -> bool:
+def by_word(record: FenceRequest) -> bool:
     """Return whether a person confirmed that the node is off. In this case, no device has fenced it."""
-    return record["outcome"] == "done" and not record["device"]
+    return record.outcome == "done" and not record.device
 
 
-def fencing_sentence(record: Mapping[str, Any]) -> str:
-    """Return an entry of the fencing history as a sentence. The entry has the form of the daemon's status."""
-    what = f"{record['action']} of {record['target']}"
-    device = f" by {record['device']}" if record["device"] else ""
-    why = f" ({record['reason']})" if record["reason"] else ""
+def fencing_sentence(record: FenceRequest) -> str:
+    """Return an entry of the fencing history as a sentence."""
+    what = f"{record.action} of {record.target}"
+    device = f" by {record.device}" if record.device else ""
+    why = f" ({record.reason})" if record.reason else ""
     words = {"done": "succeeded", "failed": "failed", "pending": "is under way"}
-    outcome = words.get(record["outcome"], record["outcome"])
-    text = f": {record['text']}" if record["text"] and (record["outcome"] != "done" or by_word(record)) else ""
-    when = time.strftime("%Y-%m-%d %H:%M:%S %z", time.localtime(record["ended"] or record["began"]))
+    outcome = words.get(record.outcome, record.outcome)
+    text = f": {record.text}" if record.text and (record.outcome != "done" or by_word(record)) else ""
+    when = time.strftime("%Y-%m-%d %H:%M:%S %z", time.localtime(record.ended or record.began))
     return f"{what}{why} {outcome}{device} at {when}{text}"

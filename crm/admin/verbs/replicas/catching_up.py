@@ -19,6 +19,7 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.data_loss import replicated
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 from crm.policy.forecast import rounds
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas import copies, keepers, records
@@ -83,7 +84,7 @@ def _unconfirmed(target: Target, spares: Collection[tuple[Copies, list[Node]]]) 
         return lag_s is not None and last.at_s - lag_s >= asked.setdefault(place, last.at_s)
 
     def silent() -> str:
-        measured, texts = target.call("status").get("measurements", {}), []
+        measured, texts = StatusAnswer.ask(target).measurements, []
         for data, node in ((data, node.name) for data, nodes in spares for node in nodes):
             last = replication_lag.parse(measured.get(data.name, {}).get(node, ""))
             if not last or not has_confirmed((data.name, node), last):

@@ -15,13 +15,14 @@ from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, state_in
 from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
 
 
 def older_here(target: Target) -> tuple[str, list[str]]:
     """Return this node, and the resources whose keepers are older than it."""
-    status = target.call("status")
+    status = StatusAnswer.ask(target)
     older = version_gate.VersionGate.of(status).older_keepers
-    return status["node"], [resource for resource, nodes in older.items() if status["node"] in nodes]
+    return status.node, [resource for resource, nodes in older.items() if status.node in nodes]
 
 
 def renew(target: Target, resource: str, node: str, rsctmp: Path, limit_s: float) -> None:

@@ -4,11 +4,11 @@
 `ocf:vigil:Replication` and of DRBD: the amount that a standby lacks, the age of this number, or why there is none.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Final
 
 from agents.common.formats import replication_lag
+from crm.api.status_answer import NO_DAEMON, StatusAnswer
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies
 from crm.policy.replicas.records import DRBD, MAX_DELAY_S, MEASURED, Progress
@@ -59,12 +59,12 @@ class Standby:
         return f"{self.text} (lacked {size_text(self.lag_bytes)} {self.age_s} s ago)"
 
 
-def read(state: ClusterState, about: Mapping[str, Any] | None = None) -> list[Standby]:
+def read(state: ClusterState, about: StatusAnswer = NO_DAEMON) -> list[Standby]:
     """Return the standbys of all promotable clones whose agents are known or record the delay.
 
     `about`: the answer of the API's `status`, if a cluster runs.
     """
-    records = (about or {}).get("measurements", {})
+    records = about.measurements
     found = []
     for data in copies.read(state):
         primary = ", ".join(node.name for node in data.primaries)

@@ -12,6 +12,7 @@ from typing import Final
 from lxml import etree
 
 from crm.admin.verbs import target
+from crm.api.status_answer import StatusAnswer
 from crm.health.codes import Code
 from crm.health.status.read import read
 from crm.simulator.clock import Violation
@@ -25,7 +26,7 @@ _HAS_ROLE: Final = etree.XPath("configuration/resources/*[@id=$name]//nvpair[@na
 
 def check(world: ClusterWorld, terminal: Terminal) -> None:
     """Raise Violation if the verdict on this terminal is wrong."""
-    overview = terminal.call("status")
+    overview = StatusAnswer.ask(terminal)
     cib = target.read(terminal)
     status = read(cib, overview, int(world.wall_s()))
     said = {(each.code, each.subject) for each in status.verdict.findings}
@@ -48,7 +49,7 @@ def check(world: ClusterWorld, terminal: Terminal) -> None:
 
 def _compare(world: ClusterWorld, terminals: Sequence[Terminal]) -> None:
     def findings(terminal: Terminal) -> set[str]:
-        status = read(target.read(terminal), terminal.call("status"), int(world.wall_s()))
+        status = read(target.read(terminal), StatusAnswer.ask(terminal), int(world.wall_s()))
         return {" ".join((each.severity, *each.identity)) for each in status.verdict.problems}
 
     def differences() -> set[str]:

@@ -17,6 +17,7 @@ from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up, replication
 from crm.admin.verbs.resources import find, places, state_of
 from crm.admin.verbs.target import Target, local_node
+from crm.api.status_answer import StatusAnswer
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState
 from crm.workflows.driver import driver
@@ -122,7 +123,7 @@ class ServiceVolume:
         state = state_of(target)
         parts = resources.of_service(state.cib, self.name)
         own = {each.id.partition(":")[0] for each in find(state, parts.clone).leaves()} if parts and parts.clone else ()
-        for each in replication.read(state, target.call("status")):
+        for each in replication.read(state, StatusAnswer.ask(target)):
             if each.instance in own and each.progress.is_safe == safe:
                 folders = ", ".join(self.order.folders)
                 yield f"{each.node} has each flushed write to {folders}." if safe else f"{each.node} {each.text}."

@@ -28,6 +28,7 @@ from crm.admin.verbs.replicas import catching_up, replication
 from crm.admin.verbs.resources import find, find_node, places, state_in, state_of
 from crm.admin.verbs.target import Target, edit, read
 from crm.api.node_names import spelled
+from crm.api.status_answer import StatusAnswer
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy.forecast import rounds
@@ -150,7 +151,7 @@ class Arrangement:
         if self.chosen and (why := _is_held(state_of(target), self.mirror, self.chosen)):
             return Report((f"{self.chosen} is the source as soon as the cluster can promote it: {why}.",))
         catching_up.wait(lambda: self._lacking(state_of(target)), FIRST_COPY_S)
-        found = replication.read(state_of(target), target.call("status"))
+        found = replication.read(state_of(target), StatusAnswer.ask(target))
         spares, paths = [each for each in found if each.instance == self.mirror.id], ", ".join(self.scope.roots)
         done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
         behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
