@@ -25,6 +25,7 @@ import labs
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import target
+from crm.api.status_answer import StatusAnswer
 from crm.health.status.read import read
 from crm.shell.lab import cluster
 from crm.shell.lab.client import ask
@@ -86,7 +87,7 @@ def site(name: str, timers: Timers = TIMERS, python: str = sys.executable) -> It
 def findings(lab: Lab) -> set[str]:
     try:
         with cluster.api(lab, "n1") as client:
-            status = read(target.read(client), client.call("status"), int(time.time()))
+            status = read(target.read(client), StatusAnswer.decode(client.call("status")), int(time.time()))
     except ApiError as error:
         return {f"no answer: {error}"}
     return {f"{each.code}: {each.cause}" for each in status.verdict.problems}

@@ -16,6 +16,7 @@ from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs import generated_settings
 from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.cib import nvpairs
 from crm.cib.records import node_faults
 from crm.cib.records.node_faults import ATTRIBUTE, OPTION, Fault, Kind, Phase
@@ -103,7 +104,7 @@ class Site(AbortingCluster):
         return {each.node.name: each.reason for each in requests if isinstance(each, FenceNode)}
 
     def findings(self, code):
-        return [each for each in read(self.cib, {}, self.now).verdict.findings if each.code == code]
+        return [each for each in read(self.cib, StatusAnswer(), self.now).verdict.findings if each.code == code]
 
 
 @pytest.mark.parametrize("name", SERVING)
@@ -396,7 +397,7 @@ def test_a_person_reads_one_finding_for_a_dead_disk_and_scripts_get_all():
     ]
     row = {"kind": "room", "subject": "", "checked": True, "age_s": 0, "limit_s": 60, "obstacles": lost}
     row["answered"] = ()
-    status = read(site.cib, {"conditions": {site.spare: [row]}}, site.now)
+    status = read(site.cib, StatusAnswer.decode({"conditions": {site.spare: [row]}}), site.now)
     (disk,) = (each for each in status.verdict.findings if each.code == "node-unfit")
     assert [each.explained_by for each in status.verdict.findings if each.code == "disk-full"] == [disk.id] * 2
     for said in ("\n".join(lines(status.verdict, local=False)), str(shown_notices(status))):
@@ -428,7 +429,7 @@ def test_a_gateway_that_is_silent_for_all_is_one_warning_and_explains_a_silent_p
     site.has(site.spare, "gateway")
     risks = [{"text": "the tie-breaker does not answer", "condition": "tie-breaker", "nodes": ["n1", "n2"]}]
     about = {"quorum": {"quorate": True, "tie_breaker": tie_breaker}, "member_facts": {"n1": {"risks": risks}}}
-    found = read(site.cib, about, site.now).verdict.findings
+    found = read(site.cib, StatusAnswer.decode(about), site.now).verdict.findings
     (both,) = (each for each in found if each.code == "node-unfit")
     assert (both.id, both.severity) == (first.id, Level.WARNING) and "n1 and n2" in both.cause
     causes = {each.explained_by for each in found if each.condition == "tie-breaker"}

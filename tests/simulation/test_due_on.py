@@ -10,6 +10,7 @@ from test_dead_server import SOON_MS, cluster
 
 from agents.types import OcfCode
 from crm.api.server import Call
+from crm.api.status_answer import StatusAnswer
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.node.assembly import Node
 from crm.daemon.node.overview import overview
@@ -78,7 +79,7 @@ def warnings(run: Course, at: int) -> list[str]:
     found: list[str] = []
 
     async def look(node: Node) -> None:
-        found.extend(notice.text for notice in as_notices(due_ons(overview(node, None, None))))
+        found.extend(notice.text for notice in as_notices(due_ons(StatusAnswer.decode(overview(node, None, None)))))
 
     run.clients.ask(run.world.boxes[at], look)
     run.world.run_for(100)

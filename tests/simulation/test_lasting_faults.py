@@ -9,6 +9,7 @@ from calm_cluster import Story, fence_device, play, primitive, seed_for, set_rol
 from agents.types import OcfCode, OperationResult
 from agents.types import Operation as AgentOperation
 from crm.api.server import Call
+from crm.api.status_answer import StatusAnswer
 from crm.cib.operations import Kind, Operation
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node.assembly import Node
@@ -70,7 +71,10 @@ def notices(run: Course, node_id: int) -> str:
 
     async def ask(node: Node) -> None:
         about = await ClusterMethods(node).status(Call("status", {}, ROOT))
-        texts.extend(notice.text for notice in read(node.cib.document, about, int(run.world.wall_s())).notices)
+        texts.extend(
+            notice.text
+            for notice in read(node.cib.document, StatusAnswer.decode(about), int(run.world.wall_s())).notices
+        )
 
     run.clients.ask(run.world.boxes[node_id], ask)
     run.world.run_for(2_000)

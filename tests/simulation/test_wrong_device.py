@@ -9,6 +9,7 @@ from calm_cluster import play
 from test_dead_server import cluster, places
 
 from agents.types import OcfCode
+from crm.api.status_answer import StatusAnswer
 from crm.daemon.node.assembly import Node
 from crm.daemon.node.overview import overview
 from crm.health.status.fence_notices import wrong_devices
@@ -67,7 +68,9 @@ def warnings(run: Course, at: int) -> list[str]:
     found: list[str] = []
 
     async def look(node: Node) -> None:
-        found.extend(notice.text for notice in as_notices(wrong_devices(overview(node, None, None))))
+        found.extend(
+            notice.text for notice in as_notices(wrong_devices(StatusAnswer.decode(overview(node, None, None))))
+        )
 
     run.clients.ask(run.world.boxes[at], look)
     run.world.run_for(100)

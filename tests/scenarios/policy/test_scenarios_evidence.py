@@ -4,6 +4,7 @@ import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, dummy, entry, history, read, state
 from policy_cib import NOW
 
+from crm.api.status_answer import StatusAnswer
 from crm.forecast.why.answer import answer
 from crm.policy.model import FenceNode
 from crm.policy.reasons.words import why_fenced
@@ -31,5 +32,5 @@ def test_the_reason_names_the_action_that_demands_the_fencing(on_fail: str, entr
 def test_why_tells_the_reason_while_the_node_is_off(off: bool) -> None:
     cib = read([dummy("r"), DEVICE], [state(like=OFFLINE) if off else state(), state()], options=FENCING).state.cib
     fenced = {"target": "n1", "outcome": "done", "device": "f", "ended": NOW, "reason": "r failed there (stop: busy)"}
-    lines = answer(cib, NOW, "r", about={"fencing": {"history": [fenced]}}).lines()
+    lines = answer(cib, NOW, "r", about=StatusAnswer.decode({"fencing": {"history": [fenced]}})).lines()
     assert any("stop: busy" in line for line in lines) is off

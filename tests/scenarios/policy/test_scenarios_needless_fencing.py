@@ -4,6 +4,7 @@ import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
 
+from crm.api.status_answer import StatusAnswer
 from crm.health.status import notices
 
 CONNECTION = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
@@ -36,7 +37,7 @@ def test_a_remote_node_waits_while_no_member_may_connect(modes: tuple[dict[str, 
 
 def test_the_status_announces_no_fencing_for_such_a_node() -> None:
     plan = planned(state(connection(entry("monitor", 7)), transient=STANDBY), SERVING)
-    found = notices.read(plan.transition.state, {"dc": "n1"}, quorate=True, live=True)
+    found = notices.read(plan.transition.state, StatusAnswer.decode({"dc": "n1"}), quorate=True, live=True)
     said = [each.cause for each in found if each.subject == "r1"]
     assert said == ["No member may connect to r1: all are in standby or in maintenance."]
 

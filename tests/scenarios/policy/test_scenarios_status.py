@@ -4,6 +4,7 @@ from typing import Any
 
 from policy_cib import NOW, cib, group, location, parsed, primitive
 
+from crm.api.status_answer import StatusAnswer
 from crm.health.status.headline import stopped_service
 from crm.health.status.read import read
 
@@ -17,7 +18,7 @@ TICKET = '<rsc_ticket id="t" rsc="web" ticket="site" loss-policy="stop"/>'
 
 
 def first_line(text: str, **about: Any) -> str:
-    notice = stopped_service(read(parsed(text), {**ABOUT, **about}, NOW))
+    notice = stopped_service(read(parsed(text), StatusAnswer.decode({**ABOUT, **about}), NOW))
     assert notice is not None
     return notice.cause
 
@@ -54,7 +55,7 @@ def test_a_ban_is_the_reason_beside_an_old_failure_on_the_other_node() -> None:
 
 def test_a_service_that_the_cluster_can_start_says_so() -> None:
     """The cluster may have decided before there was room for the service. Then no other notice says why it is down."""
-    notice = stopped_service(read(parsed(cib(primitive("web"), nodes=1)), ABOUT, NOW))
+    notice = stopped_service(read(parsed(cib(primitive("web"), nodes=1)), StatusAnswer.decode(ABOUT), NOW))
     assert notice is not None
     assert notice.cause == "web is down: it is to start on n1."
     assert notice.remedy.splitlines()[0].endswith(":  crm resource refresh web")

@@ -7,6 +7,7 @@ from history_cib import dummy, entry, history, state, text
 from policy_cib import NOW, cib, clone, group, parsed, primitive
 from policy_parts import DEVICE, FENCING, GONE, NO_PROBES, transient
 
+from crm.api.status_answer import StatusAnswer
 from crm.health.alerts.downtimes import Downtimes
 from crm.health.alerts.incident_reporter import IncidentReporter
 from crm.health.alerts.incidents import Incidents
@@ -21,7 +22,7 @@ STARTED = entry("start")
 
 
 def causes(document: str, after_s: int = 0, **about: object) -> list[str]:
-    findings = read(parsed(document), {**ABOUT, **about}, NOW + after_s).verdict.problems
+    findings = read(parsed(document), StatusAnswer.decode({**ABOUT, **about}), NOW + after_s).verdict.problems
     return [each.cause for each in findings if each.code == "node-held-up"]
 
 
@@ -87,7 +88,7 @@ def test_any_other_cause_shows_as_silence(managed: str) -> None:
 def test_a_long_stop_is_no_finding(stop: dict[str | bytes, str | bytes]) -> None:
     document = parsed(leaving([dummy("web")], history("web", STARTED, entry("stop"))))
     document.findall(".//*[@operation='stop']")[0].attrib.update({**stop, "last-rc-change": str(NOW)})
-    assert "node-held-up" not in read(document, ABOUT, NOW + 1000).verdict.summary
+    assert "node-held-up" not in read(document, StatusAnswer.decode(ABOUT), NOW + 1000).verdict.summary
 
 
 @pytest.mark.parametrize("quorate", [True, False], ids=["one node", "the last node"])
@@ -95,7 +96,7 @@ def test_an_alert_has_the_cause(quorate: bool) -> None:
     incidents, about = Incidents(), {**ABOUT, "quorum": {"quorate": quorate}}
     narrator, picture = (
         IncidentReporter(incidents, Downtimes()),
-        picture_of(parsed(failed_stop(quorate=quorate)), about, NOW),
+        picture_of(parsed(failed_stop(quorate=quorate)), StatusAnswer.decode(about), NOW),
     )
     for now_ms in (NOW * 1000, NOW * 1000 + LASTING_MS):
         narrator.on_picture(picture, ["chat/all"], lambda _: False, now_ms)

@@ -8,9 +8,9 @@ Source: the output of Pacemaker's `crm_mon` for the same CIBs.
 """
 
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from typing import Final
 
 from agents.types import ExecStatus
 from crm.admin.verbs.overview.words import (
@@ -111,7 +111,7 @@ def report(state: ClusterState, view: View, fencing: Iterable[FenceRequest] = ()
 
 
 class _Report:
-    def __init__(self, state: ClusterState, view: View, fencing: list[Mapping[str, Any]]) -> None:
+    def __init__(self, state: ClusterState, view: View, fencing: list[FenceRequest]) -> None:
         self.state = state.before_tickets or state
         self.view = view
         self.detail = replace(view.detail, nodes=view.nodes, resources=view.resources)

@@ -9,6 +9,7 @@ from hosting.hosts import Hosts
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.verbs import target
+from crm.api.status_answer import StatusAnswer
 from crm.health.status.read import read
 from crm.shell.lab import cluster
 from crm.shell.lab.layout import LabError
@@ -35,7 +36,7 @@ class Site:
         """Return the findings that keep the health of `crm status` from being good."""
         try:
             with cluster.api(self.hosts.lab, node) as client:
-                status = read(target.read(client), client.call("status"), int(time.time()))
+                status = read(target.read(client), StatusAnswer.decode(client.call("status")), int(time.time()))
         except ApiError as error:
             return [f"no-answer: {error}"]
         return [f"{each.code}: {each.cause}" for each in status.verdict.problems]

@@ -1,6 +1,7 @@
 """The pages before and after an action."""
 
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.console.commands import understand
 from crm.console.html import Html
@@ -23,7 +24,7 @@ OPERATION = (
 def shown(*operations: str) -> str:
     """Return the page after `crm resource cleanup web` has ended."""
     cib = xml.parse(CIB.format("".join(operations)))
-    status = read(cib, {"quorum": {"quorate": True}, "node": "n1", "dc": "n1"}, 1_800_000_000)
+    status = read(cib, StatusAnswer.decode({"quorum": {"quorate": True}, "node": "n1", "dc": "n1"}), 1_800_000_000)
     job = Job("1", "root", "Forget the failures of web", "web", 1_000, 2_000)
     return ProgressPage(Html(), job).parts(Snapshot(status), DocumentTarget(cib))["state"]
 

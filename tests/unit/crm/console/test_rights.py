@@ -11,6 +11,7 @@ from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar import statements
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.catching_up import at_rest
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.console.html import Html
 from crm.console.live import Snapshot
@@ -62,7 +63,7 @@ def test_a_role_gets_its_own_buttons(permission: str, buttons: str) -> None:
     cib = deepcopy(made.root)
     assumed.all_is_well(cib)
     at_rest(cib, lambda target: None)
-    snapshot = Snapshot(read(cib, OVERVIEW, int(time.time())), writes=frozenset(("parts",)))
+    snapshot = Snapshot(read(cib, StatusAnswer.decode(OVERVIEW), int(time.time())), writes=frozenset(("parts",)))
     pages = (Overview(HTML), ResourcePage(HTML, "web"), NodePage(HTML, "n1"))
     shown = "".join(page.body(page.parts(snapshot, AsAnn(cib))) for page in pages)
     assert ", ".join(re.findall(r'(?:<a class="button|<button class="quiet)[^>]*>([^<]+)', shown)) == buttons

@@ -10,6 +10,7 @@ from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.replication import Progress, Standby
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.console import service_summary
 from crm.console.assessor import Assessor
@@ -62,7 +63,9 @@ def answers(more="", findings=(), rehearsed=True, unobserved="", udp=(), site=SI
     for node in ("n1", "n2"):
         DocumentTarget(cib).call("attribute.update", node=node, name="master-db", value="5", lifetime="reboot")
     list(forecast.rounds(cib, now, masked=False, hopeful=False))
-    assessor = Assessor(replace(read(cib, None, now), verdict=Verdict.of(findings), **fields), cib, about)
+    assessor = Assessor(
+        replace(read(cib, None, now), verdict=Verdict.of(findings), **fields), cib, StatusAnswer.decode(about)
+    )
     shop = assessor.service("shop")
     results = rehearse(of_file(deepcopy(cib))).results if rehearsed else ()
     deaths = [

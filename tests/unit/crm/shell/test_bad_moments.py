@@ -19,6 +19,7 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.problems import UNSAFE, VerbError
 from crm.admin.verbs.target import Cluster
 from crm.api.client import Client
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.dates import parse_date
 from crm.shell import changes, text_editor
@@ -198,7 +199,7 @@ def test_init_does_not_take_a_node_from_a_cluster_that_needs_it(
     if not running:
         cib.find("status/node_state/lrm").clear()
     view = {"members": [{"name": name} for name in members]}
-    assert in_use({"node": "n1", "cluster": "one", "view": view}, cib) == reason
+    assert in_use(StatusAnswer.decode({"node": "n1", "cluster": "one", "view": view}), cib) == reason
 
 
 def test_force_makes_no_quorum_disk_of_a_device_that_is_mounted(

@@ -8,6 +8,7 @@ from lxml import etree
 
 from crm.admin.verbs import nodes
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.cib import ownership, xml
 from crm.cib.records import updates
 from crm.cib.records.updates import Step, Update
@@ -78,7 +79,7 @@ def test_an_update_without_heartbeats_has_stopped() -> None:
     document = cib()
     updates.write(document, UPDATE)
     for now, code in ((1001, "update-running"), (1001 + SILENT_S, "update-stopped")):
-        status = read(document, {"update_heartbeats": {"n2": 1000}}, now)
+        status = read(document, StatusAnswer.decode({"update_heartbeats": {"n2": 1000}}), now)
         assert code in {each.code for each in status.verdict.findings}
 
 
@@ -97,7 +98,9 @@ def test_alerts_wait_while_an_update_reboots_its_own_node(step: Step, driver: st
     (inject.node_up if back else inject.node_down)(document, "n2")
     updates.write(document, Update(("n1", "n2"), ("n1",), step, driver=driver))
     updates.hold(document, node)
-    problems = picture_of(document, {"update_heartbeats": {}, "quorum": {"quorate": True}}, 1000).problems
+    problems = picture_of(
+        document, StatusAnswer.decode({"update_heartbeats": {}, "quorum": {"quorate": True}}), 1000
+    ).problems
     assert [each.expected for each in problems if each.code == "update-stopped"] == [expected]
 
 
@@ -114,5 +117,5 @@ def test_a_site_without_the_ticket_can_be_updated() -> None:
     follows = '<rsc_colocation id="c" rsc="web" with-rsc="db" score="INFINITY"/>'
     banned = '<rsc_location id="l" rsc="web" node="n1" score="-INFINITY"/>'
     about = {"dc": "n1", "quorum": {"quorate": True}, "view": {"id": "1.1"}, "policy_worker": 1}
-    assert obstacles(read(cib(both, ticket + follows), about, 0)) == []
-    assert "web" in [each.subject for each in obstacles(read(cib(both, banned), about, 0))]
+    assert obstacles(read(cib(both, ticket + follows), StatusAnswer.decode(about), 0)) == []
+    assert "web" in [each.subject for each in obstacles(read(cib(both, banned), StatusAnswer.decode(about), 0))]

@@ -9,6 +9,7 @@ from lxml import etree
 
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.health.codes import Code
 from crm.health.finding import Finding
@@ -126,7 +127,7 @@ def section(text: str, title: str) -> str:
 
 
 def test_the_picture_of_a_healthy_cluster(running: etree._Element) -> None:
-    text = drawn(read(running, OVERVIEW, NOW))
+    text = drawn(read(running, StatusAnswer.decode(OVERVIEW), NOW))
     assert text.splitlines()[0] == "demo · 2 of 2 nodes online · quorum · DC n2 · idle"
     assert section(text, "Nodes").splitlines() == [
         "  ● n1  online      this node, 5 resources",
@@ -144,7 +145,7 @@ def test_the_picture_of_a_healthy_cluster(running: etree._Element) -> None:
         ["●", "power", "Started", "n1", "stonith:fence_lab"],
     ]
     assert "Failures" not in text
-    assert read(running, OVERVIEW, NOW).good
+    assert read(running, StatusAnswer.decode(OVERVIEW), NOW).good
 
 
 def test_only_what_needs_attention_has_an_exclamation_mark(running: etree._Element, capsys: Any) -> None:
@@ -157,7 +158,7 @@ def test_only_what_needs_attention_has_an_exclamation_mark(running: etree._Eleme
             return running
 
     found = tuple(Finding(Code.NODES_DIFFER, each, "web", f"A {each}.") for each in (Level.WARNING, Level.NOTICE))
-    status = replace(read(running, OVERVIEW, NOW), found=found)
+    status = replace(read(running, StatusAnswer.decode(OVERVIEW), NOW), found=found)
     assert "! A warning." in drawn(status) and "· A notice." in drawn(status)
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr("crm.health.status.read.of_state", lambda *_: status)
@@ -170,7 +171,7 @@ def test_a_restricted_user_gets_a_note_and_no_conclusions_from_missing_parts() -
         '<cib validate-with="pacemaker-4.0"><configuration><resources>'
         '<primitive id="web" class="ocf" provider="vigil" type="Dummy"/></resources></configuration></cib>'
     )
-    (notice,) = read(part, {**OVERVIEW, "restricted": True}, NOW).notices
+    (notice,) = read(part, StatusAnswer.decode({**OVERVIEW, "restricted": True}), NOW).notices
     assert "that the access control lists let you read" in notice.text
 
 
@@ -182,7 +183,7 @@ def test_the_author_of_the_last_change_is_shown_if_known(running: etree._Element
         ("user", "tony", "2026 by tony (cibadmin) on n1"),
     ):
         running.set(f"update-{name}", value)
-        assert read(running, OVERVIEW, NOW).written.endswith(expected)
+        assert read(running, StatusAnswer.decode(OVERVIEW), NOW).written.endswith(expected)
 
 
 def test_a_health_attribute_that_is_not_good_is_shown_where_it_counts(running: etree._Element) -> None:
@@ -191,11 +192,15 @@ def test_a_health_attribute_that_is_not_good_is_shown_where_it_counts(running: e
     values = etree.SubElement(etree.SubElement(state, "transient_attributes", id="2"), "instance_attributes", id="s")
     for number, value in enumerate(("green", "red", "yellow", "-5")):
         etree.SubElement(values, "nvpair", id=f"h{number}", name=f"#health-{number}", value=value)
-    assert read(running, OVERVIEW, NOW).nodes[1].notes == ()
+    assert read(running, StatusAnswer.decode(OVERVIEW), NOW).nodes[1].notes == ()
     options = xml.ensure_section(running, "crm_config")
     holder = etree.SubElement(options, "cluster_property_set", id="health")
     etree.SubElement(holder, "nvpair", id="strategy", name="node-health-strategy", value="only-green")
-    assert read(running, OVERVIEW, NOW).nodes[1].notes == ("#health-1=red", "#health-2=yellow", "#health-3=-5")
+    assert read(running, StatusAnswer.decode(OVERVIEW), NOW).nodes[1].notes == (
+        "#health-1=red",
+        "#health-2=yellow",
+        "#health-3=-5",
+    )
 
 
 def test_the_same_picture_from_a_file_needs_no_daemon(running: etree._Element) -> None:
@@ -208,7 +213,7 @@ def test_the_same_picture_from_a_file_needs_no_daemon(running: etree._Element) -
 @pytest.mark.parametrize("width", [24, 30, 40, 60, 80, 120])
 def test_no_line_is_wider_than_the_terminal(running: etree._Element, width: int) -> None:
     happened(running, "2", "web", "start", 1)
-    lines = drawn(read(running, OVERVIEW, NOW), width=width).splitlines()
+    lines = drawn(read(running, StatusAnswer.decode(OVERVIEW), NOW), width=width).splitlines()
     longest = max(len(word) for line in lines for word in line.split())
     assert all(len(line) <= max(width, longest + 12) for line in lines)
     if width >= 60:
@@ -216,19 +221,19 @@ def test_no_line_is_wider_than_the_terminal(running: etree._Element, width: int)
 
 
 def test_a_narrow_terminal_loses_the_agent_but_no_resource(running: etree._Element) -> None:
-    text = drawn(read(running, OVERVIEW, NOW), width=50)
+    text = drawn(read(running, StatusAnswer.decode(OVERVIEW), NOW), width=50)
     assert "ocf:vigil" not in text
     for name in ("ip", "web", "everywhere", "copies", "power"):
         assert name in text
 
 
 def test_plain_characters_where_the_terminal_knows_no_others(running: etree._Element) -> None:
-    assert drawn(read(running, OVERVIEW, NOW), glyphs=ASCII).isascii()
+    assert drawn(read(running, StatusAnswer.decode(OVERVIEW), NOW), glyphs=ASCII).isascii()
 
 
 def test_without_a_fencing_device_it_says_why_nothing_starts() -> None:
     root = cib(TEXT.replace("primitive power stonith:fence_lab", ""))
-    status = read(root, OVERVIEW, NOW)
+    status = read(root, StatusAnswer.decode(OVERVIEW), NOW)
     assert status.notices[0].level is Level.ERROR
     text = drawn(status)
     assert "Nothing is started: fencing-enabled is true, and no fencing device is configured." in text
@@ -237,17 +242,20 @@ def test_without_a_fencing_device_it_says_why_nothing_starts() -> None:
 
 
 def test_without_resources_there_is_nothing_to_complain_about() -> None:
-    assert read(cib("node 1: n1"), OVERVIEW, NOW).notices == ()
+    assert read(cib("node 1: n1"), StatusAnswer.decode(OVERVIEW), NOW).notices == ()
 
 
 def test_fencing_that_is_switched_off_is_noted(running: etree._Element) -> None:
     Configuration.apply(edited := Configuration(running), parse("property stonith-enabled=false"), Mode.CREATE)
-    assert any("Fencing is switched off" in notice.text for notice in read(edited.root, OVERVIEW, NOW).notices)
+    assert any(
+        "Fencing is switched off" in notice.text
+        for notice in read(edited.root, StatusAnswer.decode(OVERVIEW), NOW).notices
+    )
 
 
 def test_no_quorum_says_why_and_what_follows(running: etree._Element) -> None:
     overview = {**OVERVIEW, "quorum": {"quorate": False, "reason": "1 of 3 votes"}, "dc": None}
-    text = drawn(read(running, overview, NOW))
+    text = drawn(read(running, StatusAnswer.decode(overview), NOW))
     assert "NO QUORUM" in text
     assert "No quorum: 1 of 3 votes. no-quorum-policy=stop: all resources are stopped" in text
     assert "There is no DC" in text
@@ -263,7 +271,7 @@ def test_a_node_that_is_alone_checks_its_own_network_first(running: etree._Eleme
         "quorum": {"quorate": False, "reason": "1 of 2 votes"},
         "view": {"id": "8.1", "members": [{}]},
     }
-    text = drawn(read(running, overview, NOW))
+    text = drawn(read(running, StatusAnswer.decode(overview), NOW))
     assert text.index("crm cluster doctor") < text.index("crm cluster start")
 
 
@@ -277,7 +285,7 @@ def test_a_node_without_network_is_the_reason_and_not_the_nodes_that_it_does_not
         "quorum": {"quorate": False, "reason": "1 of 2 votes"},
         "own_network": {"text": "eth0 has no carrier", "command": "ip link set eth0 up"},
     }
-    found = headline(read(running, overview, NOW))
+    found = headline(read(running, StatusAnswer.decode(overview), NOW))
     assert found.reason.startswith("n1 has no network: eth0 has no carrier")
     assert not any("Switch n2 on" in step for step in found.steps)
 
@@ -287,7 +295,7 @@ def test_a_lost_node_is_named_with_what_to_do(running: etree._Element) -> None:
     assert state is not None
     state.set("in_ccm", "false")
     state.set("crmd", "offline")
-    text = drawn(read(running, OVERVIEW, NOW))
+    text = drawn(read(running, StatusAnswer.decode(OVERVIEW), NOW))
     assert "n2  UNCLEAN" in text
     assert "crm node clearstate n2" in text
 
@@ -295,7 +303,7 @@ def test_a_lost_node_is_named_with_what_to_do(running: etree._Element) -> None:
 def test_standby_and_maintenance_of_nodes(running: etree._Element) -> None:
     configuration = Configuration(running)
     configuration.apply(parse("node n1 attributes standby=on\nnode n2 attributes maintenance=true"), Mode.CREATE)
-    text = section(drawn(read(configuration.root, OVERVIEW, NOW)), "Nodes")
+    text = section(drawn(read(configuration.root, StatusAnswer.decode(OVERVIEW), NOW)), "Nodes")
     assert "n1  standby" in text
     assert "still has resources" in text
     assert "n2  maintenance" in text
@@ -310,7 +318,7 @@ def test_a_failure_is_shown_with_its_reason_count_and_remedy(running: etree._Ele
     )
     etree.SubElement(transient, "nvpair", id="x", name="fail-count-web#monitor_10000", value="2")
     etree.SubElement(transient, "nvpair", id="y", name="last-failure-web#monitor_10000", value=str(NOW - 60))
-    status = read(running, OVERVIEW, NOW)
+    status = read(running, StatusAnswer.decode(OVERVIEW), NOW)
     text = section(drawn(status), "Failures")
     assert "web monitor every 10 s on n1: error (1), it broke" in text
     assert "web has failed 2 times on n1" in text
@@ -320,7 +328,7 @@ def test_a_failure_is_shown_with_its_reason_count_and_remedy(running: etree._Ele
 
 def test_a_declared_failure_is_shown_as_such(running: etree._Element) -> None:
     happened(running, "1", "web", "asyncmon", 1, call=3)
-    text = section(drawn(read(running, OVERVIEW, NOW)), "Failures")
+    text = section(drawn(read(running, StatusAnswer.decode(OVERVIEW), NOW)), "Failures")
     assert "web on n1: declared failed by somebody" in text and "asyncmon" not in text
 
 
@@ -332,7 +340,7 @@ def test_pending_operations_are_shown_as_such(running: etree._Element) -> None:
     assert parent is not None
     parent.remove(history)
     overview = {**OVERVIEW, "transition": {"number": 12, "in_flight": ["ip_start_0 on n2"], "aborted": None}}
-    status = read(running, overview, NOW)
+    status = read(running, StatusAnswer.decode(overview), NOW)
     assert status.resources[0].children[0].state is State.STARTING
     assert status.resources[0].children[0].nodes == ("n2",)
     assert status.activity == "transition 12: ip_start_0 on n2"
@@ -342,7 +350,7 @@ def test_disabled_unmanaged_and_maintenance_are_flags_of_their_resource(running:
     configuration = Configuration(running)
     text = "group front ip web meta target-role=Stopped\nprimitive power stonith:fence_lab meta is-managed=false"
     configuration.apply(parse(text), Mode.UPDATE)
-    front, *_, power = read(configuration.root, OVERVIEW, NOW).resources
+    front, *_, power = read(configuration.root, StatusAnswer.decode(OVERVIEW), NOW).resources
     assert front.flags == ("disabled",)
     assert front.children[0].flags == ()
     assert power.flags == ("unmanaged",)
@@ -360,7 +368,7 @@ def test_a_resource_that_failed_everywhere_says_so(running: etree._Element) -> N
             etree.SubElement(state, "transient_attributes", id=node), "instance_attributes", id=f"status-{node}"
         )
         etree.SubElement(holder, "nvpair", id=f"f{node}", name="fail-count-web#start_0", value="INFINITY")
-    text = drawn(read(root, OVERVIEW, NOW))
+    text = drawn(read(root, StatusAnswer.decode(OVERVIEW), NOW))
     assert "failed too often on n1, n2; crm resource cleanup web allows it again" in text
     assert "not installed (5)" in text
     assert "web has failed on each of n1, n2, and that counts as fatal; it may not run there" in text
@@ -372,7 +380,7 @@ def test_a_failure_that_expires_says_when_the_resource_may_return(running: etree
     pairs = "".join(f'<nvpair id="w-{name}" name="{name}" value="{value}"/>' for name, value in options.items())
     web.insert(0, etree.fromstring(f'<meta_attributes id="w">{pairs}</meta_attributes>'))
     inject.count_failure(inject.node_state(running, "n1"), "web", "monitor", 10_000, NOW - 60)
-    (count,) = read(running, OVERVIEW, NOW).fail_counts
+    (count,) = read(running, StatusAnswer.decode(OVERVIEW), NOW).fail_counts
     assert (count.node, count.banned, count.until) == ("n1", True, NOW - 60 + 600)
 
 
@@ -381,7 +389,7 @@ def test_moves_and_bans_are_always_shown(running: etree._Element) -> None:
     configuration.apply(
         parse("location cli-prefer-front front inf: n2\nlocation cli-ban-web-on-n1 web -inf: n1"), Mode.CREATE
     )
-    text = section(drawn(read(configuration.root, OVERVIEW, NOW)), "Moves and bans")
+    text = section(drawn(read(configuration.root, StatusAnswer.decode(OVERVIEW), NOW)), "Moves and bans")
     assert "front is to run on n2, until it is cleared" in text
     assert "web must not run on n1, until it is cleared" in text
 
@@ -390,7 +398,7 @@ def test_a_ban_that_is_over_is_shown_as_expired(running: etree._Element) -> None
     rule = 'rule -inf: #uname eq n1 and date lt "2020-01-01 00:00:00Z"'
     configuration = Configuration(running)
     configuration.apply(parse(f"location cli-ban-web-on-n1 web {rule}"), Mode.CREATE)
-    (ban,) = read(configuration.root, OVERVIEW, NOW).bans
+    (ban,) = read(configuration.root, StatusAnswer.decode(OVERVIEW), NOW).bans
     assert ban.expired
     assert ban.node == "n1"
 
@@ -400,7 +408,9 @@ def test_fencing_history_and_what_is_pending(running: etree._Element) -> None:
         {"target": "n2", "action": "reboot", "outcome": "done", "reason": "it was lost", "device": "power", "text": "", "began": NOW - 9, "ended": NOW - 8},
         {"target": "n3", "action": "off", "outcome": "failed", "reason": "", "device": "power", "text": "no answer", "began": NOW - 5, "ended": NOW},
     ]  # fmt: skip
-    text = section(drawn(read(running, {**OVERVIEW, "fencing": {"history": history}}, NOW)), "Fencing")
+    text = section(
+        drawn(read(running, StatusAnswer.decode({**OVERVIEW, "fencing": {"history": history}}), NOW)), "Fencing"
+    )
     assert "n2 reboot: done by power, because it was lost" in text
     assert "n3 off: failed by power (no answer)" in text
 
@@ -416,7 +426,7 @@ def test_a_fencing_that_fails_again_and_again_is_one_line(running: etree._Elemen
     }
     history = [{**failed, "began": NOW - 9 + number, "ended": NOW - 8 + number} for number in range(4)]
     history.append({**failed, "text": "wrong password", "began": NOW, "ended": NOW})
-    text = drawn(read(running, {**OVERVIEW, "fencing": {"history": history}}, NOW))
+    text = drawn(read(running, StatusAnswer.decode({**OVERVIEW, "fencing": {"history": history}}), NOW))
     lines = section(text, "Fencing").splitlines()
     assert len(lines) == 2 and "failed 4 times by power (no answer)" in lines[0] and "wrong password" in lines[1]
 
@@ -424,12 +434,12 @@ def test_a_fencing_that_fails_again_and_again_is_one_line(running: etree._Elemen
 def test_maintenance_mode_is_said_before_all_else(running: etree._Element) -> None:
     configuration = Configuration(running)
     configuration.apply(parse("property maintenance-mode=true"), Mode.CREATE)
-    text = drawn(read(configuration.root, OVERVIEW, NOW))
+    text = drawn(read(configuration.root, StatusAnswer.decode(OVERVIEW), NOW))
     assert text.index("Maintenance mode") < text.index("Nodes")
 
 
 def test_the_answer_for_programs_holds_the_same(running: etree._Element) -> None:
-    answer = json.loads(json.dumps(read(running, OVERVIEW, NOW).to_json()))
+    answer = json.loads(json.dumps(read(running, StatusAnswer.decode(OVERVIEW), NOW).to_json()))
     assert answer["good"] is True
     assert answer["resources"][0]["children"][1] == {
         "id": "web", "kind": "primitive", "agent": "ocf:vigil:WebServer", "state": "Started", "nodes": ["n1"], "flags": [],
@@ -447,7 +457,7 @@ def test_colours_are_left_out_where_they_are_not_wanted(
     monkeypatch.setenv("NO_COLOR", "1")
     output = StringIO()
     console = Console(file=output, force_terminal=True, width=100)
-    for line in render(read(running, OVERVIEW, NOW), Style()):
+    for line in render(read(running, StatusAnswer.decode(OVERVIEW), NOW), Style()):
         console.print(line)
     assert "\x1b[3" not in output.getvalue()
 
@@ -504,12 +514,12 @@ def test_full_has_a_line_for_each_and_so_have_few_resources() -> None:
 def test_a_setting_of_a_stopped_resource_goes_before_the_states_of_nodes(nodes: str, setting: str, reason: str) -> None:
     configuration = Configuration(cib())
     configuration.apply(parse(f"{setting}\n{nodes}"), Mode.UPDATE)
-    status = read(configuration.root, OVERVIEW, NOW)
+    status = read(configuration.root, StatusAnswer.decode(OVERVIEW), NOW)
     assert all(reason in member.reason for member in status.resources[0].children)
     assert reason in headline(status).reason
 
 
 def test_a_node_at_its_first_start_is_not_told_to_invite_itself() -> None:
     starting = {**OVERVIEW, "dc": None, "nodes": [{"name": name, "member": False} for name in ("n1", "n2")]}
-    notices = read(xml.empty("demo"), starting, NOW).notices
+    notices = read(xml.empty("demo"), StatusAnswer.decode(starting), NOW).notices
     assert [each.about for each in notices if each.code == "node-never-joined"] == [("n2",)]

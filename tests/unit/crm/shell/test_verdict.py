@@ -8,6 +8,7 @@ import pytest
 from lxml import etree
 from test_shell_status import NOW, OVERVIEW, cib, drawn, happened
 
+from crm.api.status_answer import StatusAnswer
 from crm.cib.brief import brief
 from crm.console.event_groups import tell
 from crm.daemon.gateway import messages
@@ -34,7 +35,7 @@ def cluster(text: str = "", *, runs: bool = True) -> etree._Element:
 
 
 def page(root: etree._Element, about: dict[str, Any] = OVERVIEW) -> str:
-    return exposition.render(health.with_cluster(root, about, NOW))
+    return exposition.render(health.with_cluster(root, StatusAnswer.decode(about), NOW))
 
 
 @pytest.mark.parametrize(
@@ -60,7 +61,7 @@ def test_every_display_has_the_same_verdict(
     text: str, runs: bool, about: dict[str, Any], expected: str, code: str
 ) -> None:
     root = cluster(text, runs=runs)
-    status = read(root, OVERVIEW | about, NOW)
+    status = read(root, StatusAnswer.decode(OVERVIEW | about), NOW)
     answer, metrics = status.to_json(), page(root, OVERVIEW | about)
     assert answer["health"] == headline(status).health == messages.status(status, ()).health == expected
     assert f"health: {expected}" in drawn(status)
@@ -94,7 +95,7 @@ def test_missing_software_is_a_failure_only_while_the_service_is_down(rc: int) -
     for runs in (True, False):
         root = cluster(runs=runs)
         happened(root, "2", "web", "monitor", rc)
-        status = read(root, OVERVIEW, NOW)
+        status = read(root, StatusAnswer.decode(OVERVIEW), NOW)
         assert (status.good, not status.failures) == (runs, runs)
 
 
@@ -104,17 +105,19 @@ def test_a_service_behind_a_lost_member_is_not_known_to_run() -> None:
     etree.SubElement(etree.SubElement(state, "lrm", id="r1"), "lrm_resources")
     happened(root, "2", "r1", "start", 0)
     happened(root, "r1", "web", "start", 0)
-    assert read(root, OVERVIEW, NOW).good
+    assert read(root, StatusAnswer.decode(OVERVIEW), NOW).good
     root.find("status/node_state[@id='2']").attrib.update({"in_ccm": "false", "crmd": "offline"})
-    findings = read(root, OVERVIEW | NO_QUORUM, NOW).verdict.findings
+    findings = read(root, StatusAnswer.decode(OVERVIEW | NO_QUORUM), NOW).verdict.findings
     assert {each.subject for each in findings if each.code is Code.SERVICE_DOWN} == {"r1", "web"}
 
 
 def test_the_cause_in_another_resource_needs_the_whole_configuration() -> None:
-    before, root = read(cluster(AFTER_DB), OVERVIEW, NOW), cluster(AFTER_DB, runs=False)
-    assert is_enough(before, merged(before, read(brief(cluster(AFTER_DB), ["web"]), OVERVIEW, NOW)))
-    assert not is_enough(before, merged(before, read(brief(root, ["web"]), OVERVIEW, NOW)))
-    assert "wait until db" in headline(read(brief(root), OVERVIEW, NOW)).reason
+    before, root = read(cluster(AFTER_DB), StatusAnswer.decode(OVERVIEW), NOW), cluster(AFTER_DB, runs=False)
+    assert is_enough(
+        before, merged(before, read(brief(cluster(AFTER_DB), ["web"]), StatusAnswer.decode(OVERVIEW), NOW))
+    )
+    assert not is_enough(before, merged(before, read(brief(root, ["web"]), StatusAnswer.decode(OVERVIEW), NOW)))
+    assert "wait until db" in headline(read(brief(root), StatusAnswer.decode(OVERVIEW), NOW)).reason
 
 
 @pytest.mark.parametrize(
@@ -132,5 +135,5 @@ def test_history_reports_a_recovery_only_if_it_was_complete(
     results = ({"event": "action_result", "operation": "start", "resource": name, "ok": ok} for name, ok in starts)
     events = [{"event": "peer_lost", "peer": "n2"}, *results]
     records = [{**each, "node": "n1", "order": n, "time_ms": 1000 * n} for n, each in enumerate(events)]
-    story = tell("c", records, read(cluster(runs=runs), OVERVIEW, NOW))
+    story = tell("c", records, read(cluster(runs=runs), StatusAnswer.decode(OVERVIEW), NOW))
     assert (story.back, story.setback, bool(story.away_ms)) == (back, setback, bool(back))

@@ -16,6 +16,7 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.problems import VerbError
 from crm.admin.verbs.resources import state_in
 from crm.api.client import Client
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.config import releases
 from crm.daemon.controller import member_releases
@@ -200,7 +201,12 @@ def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, mo
 
 def test_an_older_keeper_has_one_finding():
     about = {"releases": {"n1": VERSION}, "older_keepers": {"db": {"n1": "0.6.0"}}}
-    found = notices.read(state_in(xml.parse(b"<cib><configuration/><status/></cib>")), about, quorate=True, live=True)
+    found = notices.read(
+        state_in(xml.parse(b"<cib><configuration/><status/></cib>")),
+        StatusAnswer.decode(about),
+        quorate=True,
+        live=True,
+    )
     assert [(each.subject, each.item) for each in found if each.code == "older-keeper"] == [("n1", "db")]
 
 
@@ -210,6 +216,11 @@ def test_a_member_or_a_keeper_before_the_oldest_release_is_an_error():
         "last_releases": {"off": "0.5.0"},
         "older_keepers": {"db": {"n1": OLDEST, "n2": "0.5.0"}},
     }
-    found = notices.read(state_in(xml.parse(b"<cib><configuration/><status/></cib>")), about, quorate=True, live=True)
+    found = notices.read(
+        state_in(xml.parse(b"<cib><configuration/><status/></cib>")),
+        StatusAnswer.decode(about),
+        quorate=True,
+        live=True,
+    )
     told = {(each.subject, each.item, each.severity) for each in found if each.code == "unsupported-version"}
     assert told == {("n3", "", Level.ERROR), ("n2", "db", Level.ERROR)}

@@ -18,6 +18,7 @@ from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs import resources
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.console.pages import grid
 from crm.forecast.review import outcome
@@ -273,7 +274,7 @@ def test_a_full_disk_names_its_services_and_explains_only_their_findings(code, e
     site = Site(PARTS)
     for name, value in {"replication-files": "full", "files-trouble": "cannot copy a.png"}.items():
         site.call("attribute.update", node="n2", name=name, value=value, lifetime="reboot")
-    problems = picture_of(site.cib, lacking_room(site, code), int(time.time())).problems
+    problems = picture_of(site.cib, StatusAnswer.decode(lacking_room(site, code)), int(time.time())).problems
 
     def about(subject):
         return [each for each in problems if each.subject == subject]

@@ -14,6 +14,7 @@ from crm.admin.commands.costs import Refused
 from crm.admin.commands.resources import Move
 from crm.admin.verbs.replicas import replication
 from crm.admin.verbs.resources import state_in
+from crm.api.status_answer import StatusAnswer
 from crm.health.self_check import drbd_handlers
 from crm.policy.replicas import drbd_states
 from crm.policy.replicas.records import DRBD
@@ -117,7 +118,7 @@ def test_a_move_is_refused_if_either_witness_doubts_the_copy(word: str, score: s
 def test_the_primary_counts_what_its_disconnected_peer_lacks() -> None:
     state = state_in(mirror("disconnected", "disconnected", text=BAN).cib)
     about = {"measurements": {"data": {"n1": ReplicationLag(state.now, True, lag_bytes=9_400_000).text()}}}
-    assert "lacked 9.4 MB" in replication.read(state, about)[0].in_full
+    assert "lacked 9.4 MB" in replication.read(state, StatusAnswer.decode(about))[0].in_full
 
 
 @pytest.mark.parametrize("words", [("split-brain", "disconnected"), ("standalone", "split-brain")])

@@ -6,6 +6,7 @@ import pytest
 from test_replication import cib
 
 from crm.admin.verbs.resources import state_in
+from crm.api.status_answer import StatusAnswer
 from crm.health.status import notices
 
 
@@ -24,5 +25,5 @@ def test_status_has_the_reason_of_the_last_change(client: str, age_s: int, expec
     document.set("update-user", "root")
     document.set("update-origin", "n2")
     document.set("cib-last-written", time.ctime(time.time() - age_s))
-    found = notices.read(state_in(document), {}, quorate=True, live=False)
+    found = notices.read(state_in(document), StatusAnswer(), quorate=True, live=False)
     assert [each.cause for each in found if each.cause.startswith("Last change")] == expected

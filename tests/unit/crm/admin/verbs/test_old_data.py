@@ -24,6 +24,7 @@ from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas import catching_up, replication, switchover
 from crm.admin.verbs.resources import locate, state_in
+from crm.api.status_answer import StatusAnswer
 from crm.console.commands import understand
 from crm.console.pages.buttons import resource_buttons
 from crm.forecast.review.apply import apply
@@ -224,7 +225,7 @@ def test_a_command_does_not_rely_on_the_last_monitor() -> None:
 def test_the_status_has_amount_and_age() -> None:
     state = state_in(following().cib)
     record = f"at_s={state.now - 7}&primary=False&file=0&offset=1&lag_bytes=17200000"
-    (standby,) = replication.read(state, {"measurements": {"data": {"n2": record}}})
+    (standby,) = replication.read(state, StatusAnswer.decode({"measurements": {"data": {"n2": record}}}))
     assert standby.in_full.endswith("(lacked 17.2 MB 7 s ago)")
 
 

@@ -4,6 +4,7 @@ import pytest
 from lxml import etree
 from test_replication import cib
 
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import slow_stops
 from crm.forecast.rehearsal.fault_simulation import recorded
 from crm.health.status import notices
@@ -19,7 +20,7 @@ def status(took_ms: str, timeout: str) -> list[str]:
         etree.fromstring(f'<operations><op id="s" name="stop" interval="0" timeout="{timeout}"/></operations>')
     )
     assert recorded(document)["data", "stop"] == int(took_ms)
-    found = notices.read(state_in(document), {}, quorate=True, live=False)
+    found = notices.read(state_in(document), StatusAnswer(), quorate=True, live=False)
     return [each.cause for each in found if "last stop" in each.cause]
 
 

@@ -5,6 +5,7 @@ from typing import Any
 
 from test_rehearsal import NOW, cluster, primitive
 
+from crm.api.status_answer import StatusAnswer
 from crm.forecast.rehearsal.fault_simulation import rest
 from crm.forecast.why.answer import A_TICKET, answer
 
@@ -68,9 +69,9 @@ def test_a_starting_service_is_not_said_to_stay() -> None:
 def test_a_service_that_an_idle_cluster_has_not_started_is_not_said_to_start() -> None:
     """Only the next decision sees the room that the actions of this one make."""
     cib = cluster("a b", primitive("web"), BAN)
-    text = "\n".join(answer(cib, NOW, "web", about={"controller": {"state": "S_IDLE"}}).lines())
+    text = "\n".join(answer(cib, NOW, "web", about=StatusAnswer.decode({"controller": {"state": "S_IDLE"}})).lines())
     assert "web could run on a" in text and "starts on a" not in text
     assert "has not started web. It decides again within 15min" in text
     assert text.endswith("To make it decide now:  crm resource refresh web")
-    busy = answer(cib, NOW, "web", about={"controller": {"state": "S_TRANSITION_ENGINE"}}).lines()
+    busy = answer(cib, NOW, "web", about=StatusAnswer.decode({"controller": {"state": "S_TRANSITION_ENGINE"}})).lines()
     assert "web starts on a." in busy and busy[-1].endswith(":  crm resource refresh web")

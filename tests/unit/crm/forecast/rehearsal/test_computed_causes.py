@@ -7,6 +7,7 @@ from lxml import etree
 from test_fence_reach import edited, site
 from test_rehearsal import NOW
 
+from crm.api.status_answer import StatusAnswer
 from crm.console.pages.overview import further
 from crm.console.related_changes import Trial
 from crm.forecast.rehearsal.fault_simulation import fail, rest
@@ -89,7 +90,9 @@ def test_a_loss_after_which_the_service_has_served_is_not_told_as_the_beginning(
     cib = broken(settled(site("a b", POWER, WEB), off="b"), "web", "a")
     last_ms = {"a": (NOW - 100 + on_a_s) * 1000, "b": (NOW - 100) * 1000}
     served = {"web": {"first_ms": 1, "deleted_ms": 0, "unnamed_ms": 0, "last_ms": last_ms}}
-    assert headline(read(cib, {"served": served, "quorum": {"quorate": True}}, NOW)).reason == reason
+    assert (
+        headline(read(cib, StatusAnswer.decode({"served": served, "quorum": {"quorate": True}}), NOW)).reason == reason
+    )
 
 
 def test_a_failure_that_the_cluster_repairs_has_nothing_to_do_with_an_absent_node() -> None:

@@ -8,6 +8,7 @@ from test_fence_reach import EACH_ITS_OWN, WEB, site
 from test_rehearsal import NOW
 
 from crm.admin.editing.rollback import former_nodes, rolled_back
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.operations import Kind, Operation
 from crm.cib.validation import member_names
@@ -51,10 +52,12 @@ def test_an_entry_that_contradicts_a_member_is_refused_and_named_if_it_is_there(
     assert not refusals(wrong, Operation(Kind.CREATE, '<node id="7" uname="new"/>', "nodes")), (
         "other changes are accepted, too"
     )
-    hints = [each.hint for each in read(wrong, ABOUT, NOW).notices if "cannot control b" in each.text]
+    hints = [
+        each.hint for each in read(wrong, StatusAnswer.decode(ABOUT), NOW).notices if "cannot control b" in each.text
+    ]
     assert len(hints) == 1
     assert advice in hints[0]
-    assert not any("cannot control" in each.text for each in read(cib, ABOUT, NOW).notices)
+    assert not any("cannot control" in each.text for each in read(cib, StatusAnswer.decode(ABOUT), NOW).notices)
 
 
 def test_a_rollback_keeps_the_present_names() -> None:

@@ -6,6 +6,7 @@ import pytest
 from lxml import etree
 from test_rehearsal import NOW, cluster, primitive
 
+from crm.api.status_answer import StatusAnswer
 from crm.forecast.rehearsal.fault_simulation import rest
 from crm.forecast.why.answer import A_QUORUM, answer
 from crm.health.status import notices
@@ -33,7 +34,7 @@ def lost(hosts: str, *, quorate: bool = True) -> etree._Element:
 
 
 def waits(cib: etree._Element, *, quorate: bool = True, **about: Any) -> tuple[Waiting, ...]:
-    return read(cib, unpack(cib, NOW, masked=False), about, quorate=quorate)
+    return read(cib, unpack(cib, NOW, masked=False), StatusAnswer.decode(about), quorate=quorate)
 
 
 def attempt(outcome: str, began: int, text: str = "") -> dict[str, Any]:
@@ -61,7 +62,7 @@ def test_an_error_of_a_program_is_no_reason() -> None:
         each
         for each in notices.read(
             unpack(lost("a b"), NOW, masked=False),
-            {"fencing": {"history": [attempt("failed", 10, "no route")]}},
+            StatusAnswer.decode({"fencing": {"history": [attempt("failed", 10, "no route")]}}),
             quorate=True,
             live=True,
         )
@@ -113,7 +114,7 @@ def test_why_names_one_command_once_although_several_nodes_wait_for_it() -> None
 
 def test_why_names_unblock_where_quorum_waits_for_a_node_that_never_came() -> None:
     about = {"quorum": {"shortfall": Shortfall.UNSEEN_NODES}}
-    text = "\n".join(answer(lost("a b", quorate=False), NOW, "web", None, about).lines())
+    text = "\n".join(answer(lost("a b", quorate=False), NOW, "web", None, StatusAnswer.decode(about)).lines())
     assert "crm cluster quorum unblock     (only if you have made sure that b is off)" in text
 
 
@@ -122,11 +123,11 @@ def test_repairing_the_fence_device_is_proposed_before_manual_confirmation() -> 
     cib = lost("a b")
     (notice,) = [
         each
-        for each in notices.read(unpack(cib, NOW, masked=False), about, quorate=True, live=True)
+        for each in notices.read(unpack(cib, NOW, masked=False), StatusAnswer.decode(about), quorate=True, live=True)
         if WAITS in each.cause
     ]
     assert notice.remedy.splitlines()[0] == REPAIR_FENCING
-    lines = answer(cib, NOW, "web", None, about).lines()
+    lines = answer(cib, NOW, "web", None, StatusAnswer.decode(about)).lines()
     repair = next(line for line in lines if line.startswith(REPAIR_FENCING))
     assert repair.endswith("crm configure show power")
     assert lines.index(repair) < next(place for place, line in enumerate(lines) if "clearstate" in line)

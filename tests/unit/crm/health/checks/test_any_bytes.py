@@ -22,6 +22,7 @@ from agents.storage.mirror.scope import Scope
 from agents.types import OperationResult
 from crm.admin.verbs import report
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.console.html import Html
 from crm.console.live import Snapshot
@@ -84,7 +85,7 @@ def site(request, tmp_path):
 
 def test_status_and_health_have_plain_lines_and_commands_with_the_real_names(site):
     cib, about, setting, state = site
-    status = read(cib, about, NOW)
+    status = read(cib, StatusAnswer.decode(about), NOW)
     assert status.failures
     assert_plain("\n".join(each.plain for each in render(status, Style(width=100_000, full=True))))
     assert_plain(json.dumps(status.to_json(), ensure_ascii=False, default=str))
@@ -97,19 +98,23 @@ def test_status_and_health_have_plain_lines_and_commands_with_the_real_names(sit
 
 def test_alerts_metrics_and_the_gateway_stay_well_formed(site):
     cib, about, *_ = site
-    problems = picture_of(cib, about, NOW).problems
+    problems = picture_of(cib, StatusAnswer.decode(about), NOW).problems
     assert problems
     for value in (value for each in problems for value in astuple(each)):
         assert_plain(str(value))
-    assert_plain(page := exposition.render(health.with_cluster(cib, about, NOW)))
+    assert_plain(page := exposition.render(health.with_cluster(cib, StatusAnswer.decode(about), NOW)))
     assert all(line.startswith("# ") or SAMPLE.fullmatch(line) for line in page.splitlines())
-    sent = messages.status(read(cib, about, NOW), ())
+    sent = messages.status(read(cib, StatusAnswer.decode(about), NOW), ())
     assert type(sent).FromString(sent.SerializeToString()) == sent
 
 
 def test_the_console_shows_them_as_text(site):
     cib, about, *_ = site
-    page = "".join(Overview(Html()).parts(Snapshot(read(cib, about, NOW)), DocumentTarget(None, check=False)).values())
+    page = "".join(
+        Overview(Html())
+        .parts(Snapshot(read(cib, StatusAnswer.decode(about), NOW)), DocumentTarget(None, check=False))
+        .values()
+    )
     assert "has state in" in page and "<script>" not in page
     assert_plain(page.replace("\xa0", " "))
 

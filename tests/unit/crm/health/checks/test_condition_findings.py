@@ -8,6 +8,7 @@ from agents.checks.check import Result, Topic
 from agents.checks.problem import HostProblem, Unmet, missing
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.forecast.rehearsal import assumed
 from crm.health.alerts.selection import picture_of
@@ -52,7 +53,7 @@ def overview(cib, key=(Topic.UNIT, "app"), age_s=7, **results):
 
 def problems(text=SHOP, **given):
     cib = cluster(text)
-    found = read(cib, overview(cib, **given), NOW).verdict.problems
+    found = read(cib, StatusAnswer.decode(overview(cib, **given)), NOW).verdict.problems
     return {each.code: each.cause for each in found if each.code != "fencing-disabled"}
 
 
@@ -70,8 +71,8 @@ def test_a_lack_has_its_age_and_a_code_by_the_role_of_its_node():
 
 def test_alerts_and_metrics_have_the_finding():
     about = overview(cib := cluster(), n2=LACK)
-    assert "spare-unable" in [each.code for each in picture_of(cib, about, NOW).problems]
-    page = exposition.render(health.with_cluster(cib, about, NOW))
+    assert "spare-unable" in [each.code for each in picture_of(cib, StatusAnswer.decode(about), NOW).problems]
+    page = exposition.render(health.with_cluster(cib, StatusAnswer.decode(about), NOW))
     assert 'code="spare-unable"' in page
     assert [line[-2:] for line in page.splitlines() if line.startswith("vigil_check_age_seconds")] == [" 7"]
 
@@ -80,7 +81,7 @@ def test_alerts_and_metrics_have_the_finding():
 def test_an_old_result_is_unknown(last):
     assert list(problems(n2=last, age_s=1100)) == ["check-overdue"]
     cib = cluster()
-    assert read(cib, overview(cib, n2=last, age_s=1100), NOW).verdict.health == "unknown"
+    assert read(cib, StatusAnswer.decode(overview(cib, n2=last, age_s=1100)), NOW).verdict.health == "unknown"
 
 
 def test_neither_a_first_round_nor_a_member_without_checks_is_a_finding():

@@ -17,6 +17,7 @@ from agents.services.units import checks, inspection
 from crm.admin.commands.costs import Kind, sentences
 from crm.admin.commands.nodes import Leave
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.forecast.review.command import Review, review
 from crm.health.alerts.downtimes import Downtimes
 from crm.health.alerts.health_snapshot import HealthSnapshot
@@ -130,7 +131,9 @@ def test_a_node_without_the_network_is_no_witness():
     about = overview(cib, client.key, n2=silence)
     cable = overview(cib, address.key, n2=Result([HostProblem(Unmet.NO_NETWORK, "eth0 is down")]))
     about["conditions"]["n2"] += cable["conditions"]["n2"]
-    assert "service-unreachable" not in [each.code for each in picture_of(cib, about, NOW).problems]
+    assert "service-unreachable" not in [
+        each.code for each in picture_of(cib, StatusAnswer.decode(about), NOW).problems
+    ]
 
 
 def test_work_on_a_node_in_maintenance_is_no_finding():
@@ -138,7 +141,9 @@ def test_work_on_a_node_in_maintenance_is_no_finding():
     node = cib.find("configuration/nodes/node[@uname='n2']")
     node.append(settings := node.makeelement("instance_attributes", id="a"))
     settings.append(node.makeelement("nvpair", id="b", name="maintenance", value="true"))
-    assert "spare-unable" not in [each.code for each in picture_of(cib, overview(cib, n2=LACK), NOW).problems]
+    assert "spare-unable" not in [
+        each.code for each in picture_of(cib, StatusAnswer.decode(overview(cib, n2=LACK)), NOW).problems
+    ]
     assert "spare-unable" not in problems(SHOP.replace("=false", "=false maintenance-mode=true"), n2=LACK)
 
 
@@ -149,7 +154,9 @@ def messages(*phases):
     for seconds, results in phases:
         about = overview(cib, **results)
         about["conditions"] = {node: [r for r in rows if r["checked"]] for node, rows in about["conditions"].items()}
-        picture = HealthSnapshot.decode(picture_of(cib, about, NOW, list(incidents.current())).encode())
+        picture = HealthSnapshot.decode(
+            picture_of(cib, StatusAnswer.decode(about), NOW, list(incidents.current())).encode()
+        )
         for _ in range(seconds):
             narrator.on_picture(picture, ["chat/1"], lambda _: False, (now_s := now_s + 1) * 1000)
         incidents.settle("chat/1", owed := incidents.owed().get("chat/1", []))
@@ -185,9 +192,9 @@ def test_an_update_waits_for_checks_that_have_begun_after_its_last_node():
     (early,) = rounds.take((Topic.UNIT,), 0)
     rounds.repeat_for("7/1", 1000)
     rounds.on_result(early, Result(), 2000)
-    assert not updating.is_inspected({"conditions": {"n2": rows_of(rounds, 2000)}}, "7/1")
+    assert not updating.is_inspected(StatusAnswer.decode({"conditions": {"n2": rows_of(rounds, 2000)}}), "7/1")
     rounds.on_result(*rounds.take((Topic.UNIT,), 3000), Result(), 4000)
-    assert updating.is_inspected({"conditions": {"n2": rows_of(rounds, 4000)}}, "7/1")
+    assert updating.is_inspected(StatusAnswer.decode({"conditions": {"n2": rows_of(rounds, 4000)}}), "7/1")
     rounds.repeat_for("7/1", 5000)
     assert not rounds.take((Topic.UNIT,), 5000)
 

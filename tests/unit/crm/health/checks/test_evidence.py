@@ -11,6 +11,7 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.commands.command import ANYBODY
 from crm.admin.commands.findings import Accept, Unaccept
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.cib import ownership
 from crm.cib.records import acceptances
 from crm.cib.validation.verify import verify
@@ -28,11 +29,13 @@ LINK = {"links": [Risk("link 1 to n1 is down", "link-1", ["n1"]).to_json()]}
 
 
 def faults(cib, about=None, now=NOW):
-    return [each for each in read(cib, about or overview(cib), now).verdict.findings if each.is_fault]
+    return [
+        each for each in read(cib, StatusAnswer.decode(about or overview(cib)), now).verdict.findings if each.is_fault
+    ]
 
 
 def fate(told, cib, about=None):
-    fates = picture_of(cib, about or overview(cib), NOW, [told]).fates
+    fates = picture_of(cib, StatusAnswer.decode(about or overview(cib)), NOW, [told]).fates
     return fates[0].unrepaired or "repaired" if fates else "open"
 
 
@@ -153,7 +156,7 @@ def test_a_clone_is_not_up_while_its_only_primary_is_demoted():
     entry = {"operation": "demote", "interval": "0", "call-id": "-1", "op-status": "-1", "rc-code": "193"}
     history = cib.find("status/node_state[@uname='n1']//lrm_resource[@id='db']")
     etree.SubElement(history, "lrm_rsc_op", entry | {"id": "pending", "last-rc-change": str(NOW + 9)})
-    assert picture_of(cib, overview(cib), NOW + 10).services[-1].state == "busy"
+    assert picture_of(cib, StatusAnswer.decode(overview(cib)), NOW + 10).services[-1].state == "busy"
 
 
 @pytest.mark.parametrize(
@@ -176,7 +179,11 @@ def test_obstacles_without_an_item_do_not_hide_each_other():
 def test_the_headings_are_true_and_the_worst_comes_first():
     cib = database(**{"replication-db": "behind"})
     about = overview(cib, n2=LACK) | {"member_facts": {"n2": LINK}}
-    shown = [each.partition(":")[0] for each in lines(read(cib, about, NOW).verdict, local=True) if each[0] != " "]
+    shown = [
+        each.partition(":")[0]
+        for each in lines(read(cib, StatusAnswer.decode(about), NOW).verdict, local=True)
+        if each[0] != " "
+    ]
     assert shown[:3] == ["BAD   data", "BAD   failover", "BAD   links"]
     assert "good  quorum" in shown and not [each for each in shown if "nothing in the way" in each]
 
@@ -184,21 +191,23 @@ def test_the_headings_are_true_and_the_worst_comes_first():
 def test_an_accepted_finding_stays_visible_ends_in_time_and_hides_no_other():
     (lack,) = faults(cib := cluster(), about := overview(cib, n2=LACK))
     acceptances.put(cib, lack.id, "2027-02-01 00:00:00Z", NOW)
-    status = read(cib, about, NOW)
+    status = read(cib, StatusAnswer.decode(about), NOW)
     assert status.good
     assert [each.text for each in shown_notices(status)].count(
         f"Accepted until 2027-02-01 00:00:00Z: {lack.cause}"
     ) == 1
-    assert not read(cib, about, NOW + 30 * 86400).good
+    assert not read(cib, StatusAnswer.decode(about), NOW + 30 * 86400).good
     more = Result([*LACK.obstacles, missing("shop.service", "file", "/opt/v3.py")])
-    assert [each.item for each in read(cib, overview(cib, n2=more), NOW).verdict.problems] == ["/opt/v3.py"]
+    assert [each.item for each in read(cib, StatusAnswer.decode(overview(cib, n2=more)), NOW).verdict.problems] == [
+        "/opt/v3.py"
+    ]
 
 
 def test_an_outage_cannot_be_accepted_and_an_accepted_absence_still_stops_an_update():
     cib = without("n2", cluster(SHOP + "location never shop -inf: n1"))
     for each in faults(cib):
         acceptances.put(cib, each.id, acceptances.FOREVER, NOW)
-    status = read(cib, overview(cib), NOW)
+    status = read(cib, StatusAnswer.decode(overview(cib)), NOW)
     assert status.verdict.summary == "down (service-down)"
     assert "node-offline" in [each.code for each in updating.obstacles(status)]
 
@@ -271,9 +280,9 @@ def test_an_incident_is_closed_when_its_peer_or_its_place_is_gone():
 
 def test_an_accepted_absence_delays_no_other_alert():
     (absence,) = faults(cib := without("n2", cluster()))
-    assert picture_of(cib, overview(cib), NOW).some_away
+    assert picture_of(cib, StatusAnswer.decode(overview(cib)), NOW).some_away
     acceptances.put(cib, absence.id, acceptances.FOREVER, NOW)
-    assert not picture_of(cib, overview(cib), NOW).some_away
+    assert not picture_of(cib, StatusAnswer.decode(overview(cib)), NOW).some_away
 
 
 NO_SERVICE = "property fencing-enabled=false"

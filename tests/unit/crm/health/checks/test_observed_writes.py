@@ -21,6 +21,7 @@ from crm.admin.commands.nodes import Leave
 from crm.admin.commands.resources import Move
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.resources import state_in
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import acceptances
 from crm.forecast.review.command import review
 from crm.health.status.left_behind import Writes
@@ -130,12 +131,12 @@ def test_a_move_names_what_was_written_a_moment_ago():
 def test_a_place_inside_a_container_stops_a_move_and_gets_no_command_for_a_mirror():
     inside = replace(CLEAN, written=["web:/app/data"])
     assert "web:/app/data" in sentences(costs(Move("shop", "n2"), Live(cluster(), n1=inside, n2=CLEAN)))
-    (left,) = Writes(state_in(cib := cluster()), overview(cib, n1=inside, n2=CLEAN), ["app"]).left
+    (left,) = Writes(state_in(cib := cluster()), StatusAnswer.decode(overview(cib, n1=inside, n2=CLEAN)), ["app"]).left
     assert (left.nodes, left.remedy) == (("n1",), "")
 
 
 def test_a_place_that_a_person_has_accepted_is_dispensable():
-    found = read(cib := cluster(), overview(cib, n1=WROTE, n2=CLEAN), NOW).verdict.problems
+    found = read(cib := cluster(), StatusAnswer.decode(overview(cib, n1=WROTE, n2=CLEAN)), NOW).verdict.problems
     acceptances.put(cib, next(each.id for each in found if each.code == "state-left-behind"), acceptances.FOREVER, NOW)
     assert not costs(Move("shop", "n2"), Live(cib, n1=WROTE, n2=CLEAN))
     by_meta = cluster(SHOP + "rsc_defaults accepted-conditions=state-stays")
@@ -166,9 +167,9 @@ def test_a_node_that_cannot_observe_says_so():
 )
 def test_no_doubt_remains_only_after_a_round_of_observation(observed_s, doubt):
     about = overview(cib := cluster(), n1=replace(CLEAN, observed_s=observed_s))
-    found = Writes(state_in(cib), about, ["ip", "app"]).doubt("n1")
+    found = Writes(state_in(cib), StatusAnswer.decode(about), ["ip", "app"]).doubt("n1")
     assert doubt in found and bool(doubt) is bool(found)
-    assert not Writes(state_in(cib), about, ["ip"]).doubt("n1")
+    assert not Writes(state_in(cib), StatusAnswer.decode(about), ["ip"]).doubt("n1")
 
 
 def drilled(monkeypatch, **results):

@@ -10,6 +10,7 @@ from agents.checks.check import Result, Topic
 from agents.checks.problem import HostProblem, Unmet
 from agents.providers.table import PROVIDERS
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import StatusAnswer
 from crm.health.checks.check_schedule import METERED, CheckSchedule
 from crm.health.checks.member_results import MemberResults, rows_of
 from crm.health.checks.required_checks import checks_of
@@ -43,7 +44,9 @@ def told(cib, *results, age_s=7):
 
 
 def faults(cib, about):
-    return [each for each in read(cib, about, NOW).verdict.problems if each.code != "fencing-disabled"]
+    return [
+        each for each in read(cib, StatusAnswer.decode(about), NOW).verdict.problems if each.code != "fencing-disabled"
+    ]
 
 
 @pytest.mark.parametrize("round_ms", [1000, 300_000])
@@ -92,7 +95,7 @@ def test_a_wrong_assignment_counts_on_the_node_that_runs_the_address():
 
 def test_an_old_answer_is_unknown():
     cib = cluster(TWO)
-    assert read(cib, told(cib, Result(), age_s=400), NOW).verdict.health == "unknown"
+    assert read(cib, StatusAnswer.decode(told(cib, Result(), age_s=400)), NOW).verdict.health == "unknown"
 
 
 def ask(cib, resource="a", beside=(), history=(), **membership):

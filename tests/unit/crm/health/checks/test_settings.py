@@ -19,6 +19,7 @@ from agents.checks.check import Check, Result, Topic, stamps
 from agents.checks.notes import Notes
 from agents.checks.problem import HostProblem, Unmet
 from agents.checks.settings import Settings
+from crm.api.status_answer import StatusAnswer
 from crm.health.alerts.selection import picture_of
 from crm.health.checks.check_schedule import CheckSchedule
 from crm.health.checks.member_results import MemberResults, rows_of
@@ -48,7 +49,7 @@ class Site:
         return {node: self.result(node) for node in self.files}
 
     def findings(self):
-        found = read(cib := cluster(), overview(cib, **self.results()), NOW).verdict.findings
+        found = read(cib := cluster(), StatusAnswer.decode(overview(cib, **self.results())), NOW).verdict.findings
         return {Path(each.item).name: each.severity for each in found if each.code == "nodes-differ"}
 
 
@@ -218,7 +219,7 @@ def test_a_mirror_for_another_service_hides_a_difference_without_counting_as_its
         rounds.use(checks_of(cib, node), 300_000, 0)
         board.post(node, rows_of(rounds, 0), 0)
     told = Identity("nodes-differ", "app", "", "nodes-differ", "/etc/a")
-    picture = picture_of(cib, {**overview(cib), "conditions": board.described(0)}, NOW, [told])
+    picture = picture_of(cib, StatusAnswer.decode({**overview(cib), "conditions": board.described(0)}), NOW, [told])
     assert told not in [each.identity for each in (*picture.problems, *picture.fates)]
 
 
@@ -231,7 +232,7 @@ def test_a_file_that_a_package_has_generated_on_each_node_is_no_notice(generated
         node: Result(settings={"/etc/a": own}, settings_since_s=NOW, generated=["/etc/a"] * (node in generated))
         for node, own in (("n1", "1"), ("n2", mark))
     }
-    found = read(cib := cluster(), overview(cib, **results), NOW).verdict.findings
+    found = read(cib := cluster(), StatusAnswer.decode(overview(cib, **results)), NOW).verdict.findings
     assert [each.severity for each in found if each.code == "nodes-differ"] == severities
 
 
@@ -254,7 +255,9 @@ def test_the_order_of_lines_counts_unless_all_are_assignments_to_other_names(tmp
         return Result(settings=found.marks(Notes(), NOW)[0], settings_since_s=NOW, unordered=found.unordered)
 
     def differs(one, other):
-        found = read(cib := cluster(), overview(cib, n1=result(one), n2=result(other)), NOW).verdict.findings
+        found = read(
+            cib := cluster(), StatusAnswer.decode(overview(cib, n1=result(one), n2=result(other))), NOW
+        ).verdict.findings
         return any(each.code == "nodes-differ" for each in found)
 
     first = "\n".join(lines)

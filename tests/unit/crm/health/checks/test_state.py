@@ -17,6 +17,7 @@ from agents.services.units import inspection, packages, state_folders
 from agents.services.units.facts import Unit
 from agents.services.units.settings import UnitSettings
 from agents.storage.mirror import embedded_databases
+from crm.api.status_answer import StatusAnswer
 from crm.health.status.read import read
 
 
@@ -207,7 +208,7 @@ def result(*written, **contents):
 
 def test_state_is_the_same_finding_after_a_move_and_has_its_command():
     def finding(**results):
-        found = read(cib := cluster(), overview(cib, **results), NOW).verdict.problems
+        found = read(cib := cluster(), StatusAnswer.decode(overview(cib, **results)), NOW).verdict.problems
         return next(each for each in found if each.code == "state-left-behind")
 
     here, there = finding(n1=result("/my data"), n2=result()), finding(n1=result(), n2=result("/my data"))
@@ -238,7 +239,7 @@ def test_the_work_for_many_open_files_does_not_grow_with_their_number(tmp_path, 
 
 def test_the_command_for_a_place_that_the_application_has_chosen_overrules_no_other_node():
     own = Result(settings_since_s=NOW, written=["/srv/a"], chosen=["/srv/a"])
-    found = read(cib := cluster(), overview(cib, n1=own, n2=result()), NOW).verdict.problems
+    found = read(cib := cluster(), StatusAnswer.decode(overview(cib, n1=own, n2=result())), NOW).verdict.problems
     (remedy,) = (each.remedy for each in found if each.code == "state-left-behind")
     assert "crm protect shop --folder /srv/a\n" in remedy
 
@@ -257,7 +258,9 @@ def test_the_remedy_for_a_written_place_fits_what_the_service_uses_or_can_use(mo
     results = {"n1": Result(written=["/srv/a"], has_drbd=True), "n2": Result(has_drbd=has_drbd)}
     cib = cluster(SHOP + more)
     about = overview(cib, **{node: replace(each, settings_since_s=NOW) for node, each in results.items()})
-    (found,) = (each for each in read(cib, about, NOW).verdict.findings if each.code == "state-left-behind")
+    (found,) = (
+        each for each in read(cib, StatusAnswer.decode(about), NOW).verdict.findings if each.code == "state-left-behind"
+    )
     assert f"crm protect shop {option}" in found.remedy
 
 
@@ -265,7 +268,9 @@ def test_the_remedy_for_a_written_place_fits_what_the_service_uses_or_can_use(mo
 def test_the_remedy_for_a_place_of_a_compose_project_is_its_own_command(has_drbd):
     spare = Result(settings_since_s=NOW, has_drbd=has_drbd, project_folder="/srv/my shop")
     about = overview(cib := cluster(), n1=replace(spare, written=["/srv/a"]), n2=spare)
-    (found,) = (each for each in read(cib, about, NOW).verdict.findings if each.code == "state-left-behind")
+    (found,) = (
+        each for each in read(cib, StatusAnswer.decode(about), NOW).verdict.findings if each.code == "state-left-behind"
+    )
     assert "crm protect --compose '/srv/my shop'\n" in found.remedy
 
 

@@ -14,6 +14,7 @@ from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.problems import VerbError
 from crm.admin.verbs.resources import state_of
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.records import drills
 from crm.health.status import last_served, maintenance_pages
@@ -328,7 +329,7 @@ def test_the_status_says_when_each_spare_has_served():
     cluster, about = Cluster(), {"served": {"vip": history, "web": history}, "quorum": {"quorate": True}}
     for at_s, is_open in ((4000, False), (4990, True)):
         attributes.put(cluster, attributes.permanent("n2", "drill-failed-shop"), f"{at_s} it broke")
-        status = read(cluster.load(), about, 9000)
+        status = read(cluster.load(), StatusAnswer.decode(about), 9000)
         assert [(each.node, each.served) for each in status.spares] == [("n2", 5000), ("n3", 0)]
         assert any(each.code == "drill-failed" for each in status.found) is is_open
         assert last_served.last_served(status.spares[0], str) == (

@@ -10,6 +10,7 @@ from agents.services.units.facts import Address, Machine
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import attributes
 from crm.admin.verbs.problems import VerbError
+from crm.api.status_answer import StatusAnswer
 from crm.health.status.read import read
 from crm.policy import inject
 from crm.workflows.serve_alone import work
@@ -134,7 +135,7 @@ def test_the_outage_of_a_lone_node_names_the_command(quorate):
     cluster.quorate = quorate
 
     def remedies():
-        found = read(cluster.load(), cluster.about, int(time.time())).verdict.problems
+        found = read(cluster.load(), StatusAnswer.decode(cluster.about), int(time.time())).verdict.problems
         return "".join(each.remedy for each in found if (each.code, each.subject) == ("service-down", "dbs"))
 
     assert "crm cluster serve-alone" in remedies()

@@ -21,6 +21,7 @@ from agents.storage.drbd.facts import MIB, Gauge, Order, Room
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.resources import state_in
+from crm.api.status_answer import StatusAnswer
 from crm.health.checks.results import Results
 from crm.health.status import read as status
 from crm.policy import inject, service_parts
@@ -319,7 +320,7 @@ def test_a_service_is_meant_for_both_nodes_while_its_data_move(monkeypatch):
 def test_forgotten_state_of_a_service_with_a_volume_is_not_sent_to_the_mirror(monkeypatch):
     row = {"kind": "unit", "subject": "shop.service", "written": [MORE], "age_s": 1, "limit_s": 9, "checked": True}
     about = {"conditions": {"n2": [{**row, "obstacles": [], "answered": []}]}}
-    (found,) = Results(state_in(Serving(monkeypatch).cib), about).found()
+    (found,) = Results(state_in(Serving(monkeypatch).cib), StatusAnswer.decode(about)).found()
     assert found.obstacle.command == "crm protect shop --as-proposed"
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
+from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.health.status.read import read
 from crm.workflows.migration.importing import detect, write
@@ -48,7 +49,7 @@ def test_vrrp_is_off_until_asked_for_and_leaves_nothing_behind(tmp_path: Path) -
 def test_health_advises_the_next_step_and_no_invitation(tmp_path: Path) -> None:
     site, change = imported(tmp_path, instance(), instance())
     speakers.switch_on(site, change)
-    findings = read(site.root, {"nodes": [{"name": "n3"}]}, 0).verdict.findings
+    findings = read(site.root, StatusAnswer.decode({"nodes": [{"name": "n3"}]}), 0).verdict.findings
     remedies = {each.code.value: each.remedy for each in findings}
     assert all("crm takeover keepalived" in remedies[code] for code in ("vrrp-on", "node-never-joined"))
 
