@@ -111,23 +111,27 @@ class HostProblem:
         return replace(self, node=node)
 
     @classmethod
-    def of(cls, sent: HostProblem | Mapping[str, Any] | str) -> HostProblem:
-        """Return the obstacle that a member of any version has sent."""
+    def of(cls, sent: HostProblem | Mapping[str, Any]) -> HostProblem:
+        """Return the obstacle that a member has sent."""
         if isinstance(sent, HostProblem):
             return sent
-        if isinstance(sent, str):  # Vigil 0.3 sends only sentences.
-            missing = re.fullmatch(r".*? needs the \w+ (.*), which is missing", sent)
-            return cls(Unmet.PATH_MISSING, sent, path=missing[1]) if missing else cls(Unmet.OTHER, sent)
         texts = {each.name: str(sent.get(each.name, "")) for each in fields(cls)}
         code = texts.pop("code")
         return cls(Unmet(code) if code in set(Unmet) else Unmet.OTHER, **texts)
 
 
-def complete(answer: Any) -> None:
-    """Give a frozen answer of a node both its `obstacles`, and their sentences as `problems`, which Vigil 0.3 reads."""
-    found = tuple(map(HostProblem.of, answer.obstacles or answer.problems))
-    object.__setattr__(answer, "obstacles", found)
-    object.__setattr__(answer, "problems", tuple(map(str, found)))
+class WithObstacles:
+    """The base of a frozen answer of a node. Its `obstacles` may be given in the form in which they have travelled."""
+
+    __slots__ = ()
+    obstacles: Sequence[HostProblem]
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "obstacles", tuple(map(HostProblem.of, self.obstacles)))
+
+    @property
+    def problems(self) -> tuple[str, ...]:
+        return tuple(map(str, self.obstacles))
 
 
 def told_apart(obstacles: Sequence[HostProblem]) -> Iterator[HostProblem]:

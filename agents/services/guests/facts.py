@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from agents.checks.problem import HostProblem, Unmet, complete
+from agents.checks.problem import HostProblem, Unmet, WithObstacles
 
 MACHINE: Final = "VirtualMachine"
 CONTAINER: Final = "Container"
@@ -48,14 +48,13 @@ class Copy:
 
 
 @dataclass(frozen=True, slots=True)
-class Fitness:
+class Fitness(WithObstacles):
     """Whether a host can run a guest. `immobile`: what prevents only a live migration. `remarks` prevent nothing.
 
     `storage`: what is behind each path that the guest writes to: `MISSING`, `LOCAL`, or a text that is equal on hosts
     that share it. `readable`: whether each other path exists. `image` and `processor` must be equal on all hosts.
     """
 
-    problems: Sequence[str] = ()
     immobile: Sequence[str] = ()
     remarks: Sequence[str] = ()
     storage: Mapping[str, str] = frozendict()
@@ -63,9 +62,6 @@ class Fitness:
     image: str = ""
     processor: str = ""
     obstacles: Sequence[HostProblem] = ()
-
-    def __post_init__(self) -> None:
-        complete(self)
 
     @property
     def missing_paths(self) -> list[HostProblem]:

@@ -39,7 +39,7 @@ def inspect_any(ip: str) -> Address:
         return Address(obstacles=[replace(found.obstacles[0], remedy=cloud.advise())]) if is_outside else found
     way, named = routed.find_way(ip), tuple(named_in(Path("/etc"), ip))
     here = bool(way.prefix) or cloud.is_translated_here(ip)
-    local = Address((), way.nic, way.prefix, here, offer.stranger, named, offer.obstacles, way.own)
+    local = Address(way.nic, way.prefix, here, offer.stranger, named, offer.obstacles, way.own)
     return replace(
         local, provider=offer.provider, public=offer.public, translated=offer.translated, assigned_to=offer.holder
     )
@@ -67,7 +67,7 @@ def inspect(ip: str, *, ask_network: bool = True) -> Address:
     found = held or beside
     owner = _owner(own[found], str(wanted), is_here=bool(held)) if ask_network else ""
     setters = tuple(named_in(Path("/etc"), ip))
-    return Address((), own[found], found.network.prefixlen, bool(held), owner, setters, own=own_beside(ip))
+    return Address(own[found], found.network.prefixlen, bool(held), owner, setters, own=own_beside(ip))
 
 
 def _owner(nic: str, ip: str, *, is_here: bool) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from agents.checks.problem import HostProblem, complete
+from agents.checks.problem import HostProblem, WithObstacles
 from agents.common.formats.step_values import known
 
 ENDLESS_S: Final = 3600
@@ -55,11 +55,10 @@ class CronFiles:
 
 
 @dataclass(frozen=True, slots=True)
-class Unit:
+class Unit(WithObstacles):
     """A unit on one machine. `name` is its true name, also if an alias was asked for."""
 
     name: str
-    problems: Sequence[str] = ()
     running: bool = False
     enabled: bool = False
     start_s: int = 0
@@ -111,15 +110,11 @@ class Unit:
     in_containers: Sequence[str] = ()
     """The places with data outside its `volumes`, each as CONTAINER:PATH."""
 
-    def __post_init__(self) -> None:
-        complete(self)
-
 
 @dataclass(frozen=True, slots=True)
-class Address:
+class Address(WithObstacles):
     """The service's address, seen from one machine. `nic` and `prefix` belong to its network there."""
 
-    problems: Sequence[str] = ()
     nic: str = ""
     prefix: int = 0
     here: bool = False
@@ -137,9 +132,6 @@ class Address:
     """The provider translates it to the machine's own address, so no interface has it."""
     assigned_to: str = ""
     """The node to which the provider routes it."""
-
-    def __post_init__(self) -> None:
-        complete(self)
 
 
 @dataclass(frozen=True, slots=True)

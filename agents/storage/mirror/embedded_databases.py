@@ -89,10 +89,6 @@ def main_file(name: str) -> str:
     return _MANIFEST.sub("/CURRENT", _SQLITE_PART.sub("", name))
 
 
-def is_sqlite(name: str) -> bool:
-    return _head(name).startswith(_SQLITE)
-
-
 def has_format(name: str) -> bool:
     head = _head(name)
     return any(head.startswith(mark, offset) for offset, mark in _FORMATS)

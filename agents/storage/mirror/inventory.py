@@ -53,14 +53,12 @@ class Stock:
 
     contents: Mapping[str, Content]
     problems: Sequence[str] = ()
-    open_sqlite: Sequence[str] = ()
-    """Version 0.4.0 knows only these stores."""
     owners: Sequence[str] = ()
     mount_points: Sequence[str] = ()
     """Those among the folders, or in them."""
     private: Mapping[str, str] = frozendict()
     """The real paths of the roots that systemd has replaced by links, for a unit with `DynamicUser=`."""
-    stores: Sequence[str] | None = None
+    stores: Sequence[str] = ()
 
 
 def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
@@ -81,9 +79,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
             if time.monotonic() > deadline:
                 content.rest = os.urandom(8).hex()  # What is unknown counts as different.
                 break
-    in_use = list(_in_use(scope))
-    sqlite = {name for _, name, is_folder in in_use if not is_folder and embedded_databases.is_sqlite(name)}
-    problems += _of_users(in_use, databases)
+    problems += _of_users(list(_in_use(scope)), databases)
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
     problems += [_not_copied(each, f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
     points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
@@ -91,7 +87,6 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     return Stock(
         contents,
         texts,
-        sorted(map(escape_path, sqlite)),
         sorted(seen),
         points,
         _private(scope),

@@ -52,8 +52,7 @@ def conflicts(stocks: Mapping[str, Stock], source: str, roots: Sequence[str]) ->
 
 
 def stores(stocks: Mapping[str, Stock]) -> tuple[str, ...]:
-    listed = (each.open_sqlite if each.stores is None else each.stores for each in stocks.values())
-    return tuple(sorted({name for names in listed for name in names}))
+    return tuple(sorted({name for each in stocks.values() for name in each.stores}))
 
 
 def summary(content: Content) -> str:

@@ -98,7 +98,7 @@ def test_databases_are_recognised(tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / "shop.db")) as database:
         database.execute("create table t (x)")
         stock = inventory.take_stock(Scope((str(tmp_path),)), ["no-such-user:0"])
-    assert stock.open_sqlite == [f"{tmp_path}/shop.db"]
+    assert stock.stores == [f"{tmp_path}/shop.db"]
     for text in ("run postgresql", "run mariadb", "run redis", "the user no-such-user"):
         assert any(text in each for each in stock.problems)
 

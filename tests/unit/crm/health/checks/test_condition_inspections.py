@@ -85,7 +85,6 @@ def test_obstacles_pass_between_versions():
     lack = missing("shop.service", "file", "/srv/my shop/a.py")
     sent = json.loads(json.dumps(asdict(Unit("shop", obstacles=[lack]))))
     assert known(Unit, sent).obstacles == (lack,)
-    assert known(Unit, {"name": "shop", "problems": sent["problems"]}).obstacles == (lack,)
     assert HostProblem.of({"code": "of-a-later-version", "cause": "x", "more": 1}) == HostProblem(Unmet.OTHER, "x")
 
 

@@ -6,6 +6,7 @@ import pytest
 import test_protect_data as model
 from test_protect_data import FAULTS, UNPROTECT, _without_machines, crm, with_fault  # noqa: F401 - a fixture
 
+from agents.checks.problem import HostProblem, Unmet
 from agents.services.compose.facts import Host, Order, Survey
 from agents.services.units.facts import Address, Machine, Unit
 from agents.storage.mirror.inventory import Content, Stock
@@ -52,7 +53,11 @@ class Cluster(model.Cluster):
             return asdict(Stock(contents, **self.stock))
         if method == "application.inspect":
             runs = node in self.where("shop") if self.phase is not None else node == "n2" and self.is_adopted
-            unit = Unit(UNIT, running=runs, definition="x") if node in self.installed else Unit(UNIT, ["not installed"])
+            unit = (
+                Unit(UNIT, running=runs, definition="x")
+                if node in self.installed
+                else Unit(UNIT, obstacles=[HostProblem(Unmet.OTHER, "not installed")])
+            )
             return asdict(Machine(dict.fromkeys(params["units"].split(), unit), Address()))
         return super().read(method, params)
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from test_protect_plans import Nodes
 
+from agents.checks.problem import missing
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.storage.mirror.inventory import Content, Stock
@@ -39,7 +40,7 @@ class WithFiles(Nodes):
 
 def test_a_running_service_gets_folders_without_a_restart_and_gives_them_back() -> None:
     nodes, odd = WithFiles(), """/srv/it's "a" \\ #1"""
-    nodes.units["n1"] = replace(nodes.units["n1"], problems=["shop needs the file /srv/shop/a, which is missing"])
+    nodes.units["n1"] = replace(nodes.units["n1"], obstacles=[missing("shop", "file", "/srv/shop/a")])
     assert not nodes.protect(folders=SHOP).questions
     nodes.protect(folders=SHOP)
     assert not nodes.edit.changed
@@ -57,11 +58,10 @@ def test_the_consoles_form_makes_the_same_command() -> None:
     assert work.line == "crm protect shop.service --folder '/srv/my shop' --folder /etc/shop --source n2"
 
 
-@pytest.mark.parametrize("field", ["stores", "open_sqlite"], ids=["present", "0.4.0"])
 @pytest.mark.parametrize("text", ["", "primitive shop ocf:heartbeat:Dummy"])
-def test_a_store_is_a_warning_that_stops_no_script(field: str, text: str) -> None:
+def test_a_store_is_a_warning_that_stops_no_script(text: str) -> None:
     nodes = WithFiles(text)
-    nodes.more = {field: ["/srv/shop/a"]}
+    nodes.more = {"stores": ["/srv/shop/a"]}
     work = nodes.protect(folders=SHOP)
     assert "/srv/shop/a is a store" in work.warnings[-1] and "needs --data" in work.doubt and not work.questions
     assert not WithFiles(text).protect(folders=SHOP).doubt
