@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 
+from agents.common.linux import presence
 from agents.common.linux.durable import write_atomically
 from messaging.arbiter.core import Kept, Record
 
@@ -20,7 +21,7 @@ class Records:
         """Return the record of each cluster. Damaged files are left out, and `notes` names them."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         found = {}
-        for path in sorted(self._folder.glob("*.json")):
+        for path in sorted(presence.glob(self._folder, "*.json")):
             try:
                 document = json.loads(path.read_text(encoding="utf-8"))
                 grants = tuple(

@@ -52,7 +52,7 @@ def expire(session: Session, folder: DataFolder, base: Path, now_s: float) -> No
     [row] = session.query("SELECT @@expire_logs_days days, @@log_bin_index file")
     # SHOW BINARY LOGS would hang while a commit waits for a standby.
     indexed = {Path(each).name for each in Path(row["file"]).read_text(errors="replace").splitlines()}
-    files = [each for each in base.parent.glob(f"{base.name}.*") if number_of(each) in numbers]
+    files = [each for each in presence.glob(base.parent, f"{base.name}.*") if number_of(each) in numbers]
     retired = [each for each in files if each.name not in indexed]
     for each in retired:
         if 0 < float(row["days"]) * DAY_S < now_s - each.stat().st_mtime:
@@ -62,7 +62,7 @@ def expire(session: Session, folder: DataFolder, base: Path, now_s: float) -> No
 
 
 def _put_back(base: Path) -> None:
-    for held in base.parent.glob(f"{_HELD}{base.name}.*"):
+    for held in presence.glob(base.parent, f"{_HELD}{base.name}.*"):
         file = held.with_name(held.name.removeprefix(_HELD))
         if not presence.exists(file):
             held.rename(file)

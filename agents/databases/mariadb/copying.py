@@ -80,7 +80,7 @@ class Copying(BackgroundRepair):
             except OSError as error:
                 raise AgentFailure(f"port {given.copy_port} of {record.primary} gives no copy: {error}") from None
             # A backup has no redo log of the configured size. The first start makes it.
-            sizes = {folder.path: size_bytes + set_aside.used_bytes(folder.path.glob("ib_logfile*"))}
+            sizes = {folder.path: size_bytes + set_aside.used_bytes(presence.glob(folder.path, "ib_logfile*"))}
             superseded = superseded and not folder.notes.past.outside
             disposable = superseded or self._is_unfinished
             crowded = (
@@ -278,5 +278,5 @@ def size_of_copy(datadir: Path) -> int:
     """Return the bytes of the tables. A backup has no binary logs."""
     databases = (each for each in set_aside.content(datadir) if presence.is_dir(each))
     return set_aside.used_bytes(
-        each.resolve() for each in (*databases, *datadir.glob("ibdata*"), *datadir.glob("undo*"))
+        each.resolve() for each in (*databases, *presence.glob(datadir, "ibdata*"), *presence.glob(datadir, "undo*"))
     )

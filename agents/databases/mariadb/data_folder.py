@@ -71,7 +71,9 @@ class DataFolder(Notebook):
         """Return the binary logs and their index, as far as they are outside the data folder."""
         base = self.path / options.binary_log
         found = {
-            each for each in base.parent.glob(f"{base.stem}.*") if re.fullmatch(r"\.(\d+|idx|index|state)", each.suffix)
+            each
+            for each in presence.glob(base.parent, f"{base.stem}.*")
+            if re.fullmatch(r"\.(\d+|idx|index|state)", each.suffix)
         }
         if index := options.values.get("log_bin_index"):
             found.add((self.path / index).with_suffix(".index"))
@@ -84,4 +86,4 @@ def position_of(backup_note: Path) -> Gtids:
 
 def is_used(datadir: Path) -> bool:
     """Return whether somebody has created a database."""
-    return any(presence.is_dir(each) and each.name not in _OF_THE_SYSTEM for each in datadir.glob("[!.]*"))
+    return any(presence.is_dir(each) and each.name not in _OF_THE_SYSTEM for each in presence.glob(datadir, "[!.]*"))

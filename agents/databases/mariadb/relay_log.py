@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from agents.databases.mariadb.facts import Life
 from agents.databases.mariadb.gtids import Gtids
 from agents.databases.mariadb.relay_backlog import Event, RelayBacklog
@@ -43,7 +44,7 @@ class RelayLog:
         self._datadir = datadir
 
     def files(self) -> list[Path]:
-        return sorted(self._datadir.glob(f"{NAME}.[0-9]*"), key=number_of)
+        return sorted(presence.glob(self._datadir, f"{NAME}.[0-9]*"), key=number_of)
 
     def marked(self, life: Life, *, synced: bool = False) -> Life:
         """Return the notes for a log that is intact now. `synced`: the server flushes each event that it receives."""
@@ -75,7 +76,7 @@ class RelayLog:
     def prepare_start(self, *, keep: bool) -> None:
         """Remove the server's own notes about the log, which a crash may have torn. Remove the log unless `keep`."""
         kept = [each for each in self.files() if keep and each.stat().st_size > FIRST_OFFSET + _HEADER_BYTES]
-        for each in set(self._datadir.glob(f"{NAME}.*")).difference(kept):
+        for each in set(presence.glob(self._datadir, f"{NAME}.*")).difference(kept):
             each.unlink()
         if kept:
             files.write(self._datadir / f"{NAME}.index", "".join(f"./{each.name}\n" for each in kept))

@@ -49,7 +49,7 @@ class Backlog:
     def save(self) -> bool:
         """Copy some of the unarchived files. Return whether nothing is left to do."""
         deadline = self._clock.steady_s() + SHARE_S
-        waiting, server = sorted(self._wal.glob("archive_status/*.ready")), self._server
+        waiting, server = sorted(presence.glob(self._wal, "archive_status/*.ready")), self._server
         if waiting and server.connection is not None and server.query("SHOW archive_mode") == [["always"]]:
             return True  # A standby has an archiver of its own then.
         for ready in waiting:
@@ -103,7 +103,10 @@ class Backlog:
         self._status.mkdir(0o700, exist_ok=True)
         if not presence.is_symlink(self._link):
             self._link.symlink_to(self.path)
-        wanted, present = {self._status / f"{each.name}.ready" for each in saved}, set(self._status.glob("*.ready"))
+        wanted, present = (
+            {self._status / f"{each.name}.ready" for each in saved},
+            set(presence.glob(self._status, "*.ready")),
+        )
         for each in wanted - present:
             each.touch()
         for each in present - wanted:  # A person has deleted the file.

@@ -76,7 +76,7 @@ class DataFolder(Notebook):
         return file.stat().st_mtime_ns if presence.exists(file) else 0
 
     def has_unlogged_tables(self) -> bool:
-        return any(any(self.path.glob(f"{place}/*/*_init")) for place in ("base", "pg_tblspc/*/*"))
+        return any(any(presence.glob(self.path, f"{place}/*/*_init")) for place in ("base", "pg_tblspc/*/*"))
 
     def is_full(self) -> bool:
         """Return whether the disk of the WAL lacks the room for a new timeline, or another one for any write."""
@@ -114,7 +114,7 @@ class DataFolder(Notebook):
 
     def newest_history(self) -> int:
         """Return the highest timeline that has a history file."""
-        names = (each.stem for each in self.path.glob("pg_wal/*.history"))
+        names = (each.stem for each in presence.glob(self.path, "pg_wal/*.history"))
         return max((int(name, 16) for name in names if re.fullmatch("[0-9A-F]{8}", name)), default=1)
 
     def _segment_bytes(self) -> int:
@@ -164,7 +164,7 @@ class DataFolder(Notebook):
         A standby fetches them before it knows whether it can follow. If it cannot, they keep it from starting.
         """
         reached = max(self._segments(), default="F" * 8)[:8]
-        for file in self.path.glob("pg_wal/*.history"):
+        for file in presence.glob(self.path, "pg_wal/*.history"):
             if file.stem > reached:
                 file.unlink()
 
@@ -186,7 +186,7 @@ class DataFolder(Notebook):
 
     def linked(self, pattern: str) -> tuple[str, ...]:
         """Return the folders that links in the data folder lead to."""
-        return tuple(str(each.resolve()) for each in self.path.glob(pattern) if presence.is_symlink(each))
+        return tuple(str(each.resolve()) for each in presence.glob(self.path, pattern) if presence.is_symlink(each))
 
     def outer_wal(self) -> str:
         """Return the folder of the WAL, if it is linked or mounted."""
@@ -213,7 +213,7 @@ def relink(moved: Mapping[Path, Path]) -> None:
     for place, former in moved.items():
         if (wal := moved.get(place / "pg_wal")) and not presence.exists(former / "pg_wal"):  # It is a mount point.
             (former / "pg_wal").symlink_to(wal)
-        for link in (former / "pg_wal", *former.glob("pg_tblspc/*")):
+        for link in (former / "pg_wal", *presence.glob(former, "pg_tblspc/*")):
             if presence.is_symlink(link) and (target := moved.get(link.resolve())):
                 link.unlink()
                 link.symlink_to(target)

@@ -206,7 +206,7 @@ def _escaped(path: Path) -> str:
 
 def _move_up(data: Path, places: Mapping[Path, Path]) -> None:
     """Move a copy from the subfolders in which it has arrived to their places. The data folder is the last of them."""
-    for link in (data / "pg_wal", *data.glob("pg_tblspc/*")):
+    for link in (data / "pg_wal", *presence.glob(data, "pg_tblspc/*")):
         if presence.is_symlink(link):
             place = places.get(link.readlink(), link.readlink())
             link.unlink()

@@ -50,7 +50,7 @@ def inspect(job: Job) -> Found:
 
 
 def _has_data(folder: Path) -> bool:
-    return presence.is_dir(folder / "mysql") and any(folder.glob("mysql/*.frm")) and is_used(folder)
+    return presence.is_dir(folder / "mysql") and any(presence.glob(folder, "mysql/*.frm")) and is_used(folder)
 
 
 def processes(parameters: Mapping[str, str]) -> list[int]:
@@ -69,7 +69,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     Account(server.user)  # It fails if the user is missing.
     found = [HostProblem(Unmet.BAD_SETTING, text) for text in options.problems(folder)]
     found += started_at_boot(*server.units) if not options.files and folder == options.datadir else ()
-    files = [file for each in INCLUDED_FOLDERS for file in (each, *Path(each).glob("*.cnf"))]
+    files = [file for each in INCLUDED_FOLDERS for file in (each, *presence.glob(Path(each), "*.cnf"))]
     return Result(
         found,
         {"the version": options.version, "the key for encrypted tables": describe_keys(options, server)},
@@ -122,7 +122,9 @@ def describe_keys(options: Options, server: Server) -> str:
 
 def room(job: Job) -> Room:
     folder = _server(Options(), job.folder).folder
-    return Room(size_of_copy(folder) + set_aside.used_bytes(folder.glob("ib_logfile*")), set_aside.free_bytes(folder))
+    return Room(
+        size_of_copy(folder) + set_aside.used_bytes(presence.glob(folder, "ib_logfile*")), set_aside.free_bytes(folder)
+    )
 
 
 def offer(job: Job) -> str:

@@ -93,7 +93,7 @@ def inspect(job: Job) -> Found:
 
 def _has_data(folder: Path) -> bool:
     """Return whether a folder has a database with objects of users. Their numbers begin at 16384."""
-    names = (each.name for pattern in ("base/*", "base/*/*") for each in folder.glob(pattern))
+    names = (each.name for pattern in ("base/*", "base/*/*") for each in presence.glob(folder, pattern))
     return presence.exists(folder / "PG_VERSION") and any(each.isdecimal() and int(each) >= 16384 for each in names)
 
 
@@ -123,7 +123,7 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     return Result(
         (*found, *_started_at_boot(folder, config.with_name("start.conf"))),
         shared,
-        folders=list(map(str, (folder / "pg_wal", *folder.glob("pg_tblspc/*")))),
+        folders=list(map(str, (folder / "pg_wal", *presence.glob(folder, "pg_tblspc/*")))),
         stamps=stamps(ENABLED_UNITS, *programs, *watched),
         has_tried_start=bool(libraries),
     )

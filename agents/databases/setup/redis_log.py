@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from agents.common.linux import presence
+
 BLOCK_BYTES: Final = 1 << 16
 CHECKSUM_BYTES: Final = 8
 
@@ -21,7 +23,7 @@ def newest(folder: Path, settings: Mapping[str, str]) -> Path:
     name = settings.get("appendfilename", "appendonly.aof")
     parts = {
         int(found[1]): each
-        for each in (folder / settings.get("appenddirname", "appendonlydir")).glob("*")
+        for each in presence.glob(folder / settings.get("appenddirname", "appendonlydir"), "*")
         if (found := re.fullmatch(rf"{re.escape(name)}\.([0-9]+)\.incr\.aof", each.name))
     }
     return parts[max(parts)] if parts else folder / name

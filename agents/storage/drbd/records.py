@@ -66,7 +66,7 @@ def need(name: str) -> Record:
 
 
 def every() -> list[Record]:
-    names = {each.stem for each in (*HOME.glob("*.json"), *RUN.glob("*.record"))}
+    names = {each.stem for each in (*presence.glob(HOME, "*.json"), *presence.glob(RUN, "*.record"))}
     return [record for name in sorted(names) if (record := find(name))]
 
 

@@ -19,6 +19,7 @@ from agents.common.formats.mirror_attributes import Condition, Loss, Overruled
 from agents.common.formats.monitor_result import MonitorResult
 from agents.common.formats.replication_record import TAKE_OVER, ReplicationRecord
 from agents.common.linux import presence
+from agents.common.process import imports
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import NotNow
 from agents.keeper.loop import BUSY_S, CALM_S, Loop, listen
@@ -552,6 +553,7 @@ def _end_all(failure: threading.ExceptHookArgs) -> None:
 
 
 def main() -> None:
+    imports.load_all()
     threading.excepthook = _end_all
     given = Folders()
     given.keep_values()

@@ -170,7 +170,7 @@ class CibStore:
             return Loaded(document, Lineage.parse(signature.lineage), False, str(path), tuple(reports))
         if existed:
             reports.append(_report(Severity.ERROR, "cib-lost", self.folder, "no copy of the CIB is usable"))
-        elif not reports and any((self.folder / "damaged").glob("*.xml")):
+        elif not reports and any(presence.glob(self.folder / "damaged", "*.xml")):
             # An earlier start has moved the last copy to `damaged/`, and there is no new one.
             existed = True
             reports.append(
@@ -403,7 +403,11 @@ class CibStore:
     def kept_aside(self) -> list[tuple[Path, str]]:
         """Return the files of `keep_aside` with their reasons, oldest first, for the status."""
         folder = self.folder / "aside"
-        found = [path for path in folder.glob("*.xml*") if path.suffix != ".why"] if presence.is_dir(folder) else []
+        found = (
+            [path for path in presence.glob(folder, "*.xml*") if path.suffix != ".why"]
+            if presence.is_dir(folder)
+            else []
+        )
         return [(path, _reason(path)) for path in sorted(found, key=_age)]
 
     def _numbered(self, suffix: str = "") -> list[tuple[int, Path]]:

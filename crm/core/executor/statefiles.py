@@ -77,7 +77,7 @@ class StateFiles:
         if not os.access(self._folder, os.W_OK):
             _log.warning("%s cannot be written to: what was kept there may be outdated, and is not used", self._folder)
             return []
-        return [path.read_text("utf-8", "replace") for path in sorted(self._folder.glob("*" + _SUFFIX))]
+        return [path.read_text("utf-8", "replace") for path in sorted(presence.glob(self._folder, "*" + _SUFFIX))]
 
     def keep(self, resource: str, text: str | None) -> None:
         """Write the text of a resource, or remove it, as a `Persist` effect requires."""
