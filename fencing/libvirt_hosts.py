@@ -15,13 +15,13 @@ suspended, or if its process has not ended: `fence_virsh` calls all that "off".
 import os
 import re
 import shutil
-import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Final
 
+from agents.common.process import programs
 from fencing.agent_options import read_options
 from fencing.moved_guests import asking_why
 
@@ -78,8 +78,8 @@ def run_fence_virsh(options: Mapping[str, str], limit_s: int) -> Answer:
         raise HostError("fence_virsh is not installed; it is in the package fence-agents or fence-agents-virsh")
     text = "".join(f"{name}={value}\n" for name, value in options.items())
     try:
-        ended = subprocess.run([program], input=text, capture_output=True, text=True, errors="replace", timeout=limit_s)
-    except subprocess.TimeoutExpired:
+        ended = programs.run([program], text=text, limit_s=limit_s)
+    except programs.Overdue:
         return Answer(FAILED, f"no answer within {limit_s} s")
     said = [line for line in ended.stderr.splitlines() if line.strip() and "use '-h'" not in line]
     return Answer(ended.returncode, said[-1].rpartition("ERROR: ")[2] if said else "")

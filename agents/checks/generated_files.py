@@ -12,7 +12,6 @@ import gzip
 import os
 import re
 import shutil
-import subprocess
 import time
 import zlib
 from collections.abc import Collection, Iterator
@@ -90,7 +89,7 @@ def _ghosts(paths: Collection[str], root: Path) -> list[str]:
     if not (paths and shutil.which("rpm") and any(root.glob("var/lib/rpm/[Pr]*"))):
         return []
     query = ("rpm", "--query", "--queryformat", "[%{FILEFLAGS:fflags} %{FILENAMES}\n]", "--file", *paths)
-    with suppress(OSError, subprocess.TimeoutExpired):
+    with suppress(OSError):
         rows = (line.partition(" ") for line in programs.run(query, limit_s=RPM_S).stdout.splitlines())
         return [path for flags, _, path in rows if "g" in flags and path in paths]
     return []

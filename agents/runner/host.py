@@ -16,9 +16,11 @@ class StepError(Exception):
     """A step cannot be done. The message says why, and what helps."""
 
 
-def run(*command: object, variables: Mapping[str, str] | None = None, text: str = "") -> str:
-    """Return the output of a program. Raise StepError if it fails."""
-    ended = programs.run(command, variables=variables, text=text)
+def run(
+    *command: object, variables: Mapping[str, str] | None = None, text: str = "", limit_s: float | None = None
+) -> str:
+    """Return the output of a program. Raise StepError if it fails, and OSError if it is missing or late."""
+    ended = programs.run(command, variables=variables, text=text, limit_s=limit_s)
     if ended.returncode != 0:
         said = first_error((ended.stderr or ended.stdout).splitlines())
         raise StepError(f"{command[0]} failed: {said or f'exit code {ended.returncode}'}")

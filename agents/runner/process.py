@@ -130,7 +130,13 @@ class Child:
     """Running child process. `pid` is also the id of its process group and session."""
 
     def __init__(
-        self, argv: Sequence[str], environment: Mapping[str, str], stdin: bytes | None, cwd: str, mark: int = 0
+        self,
+        argv: Sequence[str],
+        environment: Mapping[str, str],
+        stdin: bytes | None,
+        cwd: str,
+        mark: int = 0,
+        umask: int = UMASK,
     ) -> None:
         """Start the program. Raise OSError if it cannot be executed."""
         self._began = time.monotonic()
@@ -151,7 +157,7 @@ class Child:
                     stderr=self._err.write_end,
                     env=environment,
                     cwd=cwd,
-                    umask=UMASK,
+                    umask=umask,
                     start_new_session=True,
                 )
             after_error.pop_all()
@@ -226,9 +232,10 @@ async def run_process(
     started: Callable[[int], None] | None = None,
     mark: int = 0,
     favour: Priority | None = None,
+    umask: int = UMASK,
 ) -> Ended:
     """Run a program until it ends. Raise OSError if it cannot be executed. `started` gets the process id."""
-    child = Child(argv, environment, stdin, cwd, mark)
+    child = Child(argv, environment, stdin, cwd, mark, umask)
     if favour is not None:
         child.give(favour)
     if started is not None:

@@ -107,6 +107,8 @@ class Agent:
         If the program fails, raise AgentFailure with the last line of its output, unless `check` is false.
         """
         words = [str(word) for word in command]
+        if timeout_s is None:
+            timeout_s = programs.WORK_S  # The cluster ends the action at its own timeout.
         try:
             ended = programs.run(words, limit_s=timeout_s)
         except FileNotFoundError:

@@ -109,6 +109,6 @@ class Template(Agent):
             raise AgentFailure(f"{self.source}: {error.args[0] if error.args else error}") from None
 
     def _command(self, text: str) -> None:
-        ended = programs.run(["/bin/sh", "-c", text], cwd="/")
+        ended = programs.try_run(["/bin/sh", "-c", text], cwd="/", limit_s=programs.WORK_S)
         if ended.returncode != 0:
             raise AgentFailure(f"{text}: {programs.last_words(ended)}")

@@ -2,11 +2,11 @@
 
 import os
 import shutil
-import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from agents.common.process import programs
 from crm.shell.session import ShellError
 
 
@@ -20,4 +20,4 @@ def run(program: str, words: Sequence[str], environment: Mapping[str, str] | Non
     if found is None:
         raise ShellError(f"{program} is not installed here")
     sys.stdout.flush()
-    return subprocess.run([found, *words], check=False, env={**os.environ, **(environment or {})}).returncode
+    return programs.run_attended([found, *words], env={**os.environ, **(environment or {})})

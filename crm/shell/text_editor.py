@@ -2,12 +2,12 @@
 
 import os
 import shlex
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 from agents.common.ipc.errors import ApiError
+from agents.common.process import programs
 from crm.admin.editing import edited_text
 from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.admin.editing.grammar import show
@@ -99,11 +99,11 @@ def run_editor(text: str) -> str:
         path.touch(mode=0o600)
         path.write_text(text, encoding="utf-8")
         try:
-            ended = subprocess.run([*words, str(path)], check=False)
+            code = programs.run_attended([*words, path])
         except OSError as error:
             raise ShellError(f"cannot run the editor {words[0]!r}: {error.strerror} (set EDITOR)") from None
-        if ended.returncode != 0:
-            raise ShellError(f"the editor {words[0]!r} ended with code {ended.returncode}; nothing was changed")
+        if code != 0:
+            raise ShellError(f"the editor {words[0]!r} ended with code {code}; nothing was changed")
         return path.read_text(encoding="utf-8")
 
 
@@ -122,7 +122,10 @@ def filter_text(shell: Shell, program: str, words: list[str]) -> None:
         raise shell_error(error) from None
     if not as_xml:
         before = before.replace(show.CONTINUED, " ")
-    ended = subprocess.run(program, shell=True, input=before, capture_output=True, text=True, check=False)
+    # A filter may ask on the terminal. Its output is decoded strictly, because it becomes the configuration.
+    ended = programs.run_raw(
+        ("/bin/sh", "-c", program), input=before, capture_output=True, text=True, limit_s=programs.WORK_S
+    )
     if ended.returncode != 0:
         lines = ended.stderr.strip().splitlines()
         raise ShellError(f"{program!r} ended with code {ended.returncode}; nothing was changed", tuple(lines[-5:]))

@@ -12,12 +12,12 @@ world inherits from a compiled class. Mutants do not work either, because they r
 import os
 import re
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 from agents import PACKAGES
 from agents.common.code_root import CODE_ROOT
+from agents.common.process import programs
 
 _MEMBERSHIP = (
     *("connectivity", "connectivity_matrix", "crm_session", "failure_detector", "heartbeats", "ignored_peers"),
@@ -55,8 +55,8 @@ def build(source: Path, target: Path) -> int:
         path.write_text(_SLOTS.sub(r"\1", path.read_text(encoding="utf-8")), encoding="utf-8")
     compiler = Path(sys.executable).with_name("mypyc")
     environment = {"MYPYC_OPT_LEVEL": "1", **os.environ}  # more takes minutes, and gains little
-    return subprocess.run(
-        [compiler, *COMPILED], cwd=target, env=environment, check=False, stdout=subprocess.DEVNULL
+    return programs.run(
+        [compiler, *COMPILED], cwd=target, env=environment, stderr=None, limit_s=programs.WORK_S
     ).returncode
 
 

@@ -112,7 +112,11 @@ def test_each_file_that_a_shell_agent_loads_exists():
 @pytest.mark.parametrize(
     ("pattern", "packages", "home"),
     [
-        (r"subprocess\.(run|call|check_\w+)\(", ("agents",), "agents.common.process.programs"),
+        (
+            r"subprocess\.(run|call|check_\w+|get\w*output)\(|from subprocess import|os\.system\(",
+            PACKAGES,
+            "agents.common.process.programs",
+        ),
         (r"/proc/(self/)?mount|\"findmnt\"", PACKAGES, "agents.common.linux.mount_table"),
     ],
 )

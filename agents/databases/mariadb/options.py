@@ -120,7 +120,7 @@ class Options:
                 file.chmod(0o644)
 
     def _ask(self, name: str, *words: str) -> str:
-        ended = programs.run([self.program(name), *words], cwd="/")
+        ended = programs.try_run([self.program(name), *words], cwd="/")
         if ended.returncode:
             raise NotInstalled(f"{name} has failed: {' '.join(ended.stderr.split())}")
         return ended.stdout

@@ -16,6 +16,7 @@ from agents.checks.problem import HostProblem, Unmet
 from agents.checks.settings import Settings
 from agents.common.foreign_text import command_line
 from agents.common.linux import presence
+from agents.common.process import programs
 from agents.databases.mariadb.copying import size_of_copy
 from agents.databases.mariadb.data_folder import is_used
 from agents.databases.mariadb.options import INCLUDED_FOLDERS, PACKAGES, Options
@@ -135,7 +136,14 @@ def offer(job: Job) -> str:
     ):  # RHEL and SUSE create the database at the first start of the service.
         server.own(server.folder)
         program = options.program("mariadb-install-db")
-        run(program, f"--datadir={server.folder}", f"--user={server.user}", "--skip-test-db", "--skip-log-bin")
+        run(
+            program,
+            f"--datadir={server.folder}",
+            f"--user={server.user}",
+            "--skip-test-db",
+            "--skip-log-bin",
+            limit_s=programs.WORK_S,
+        )
     return job.password
 
 

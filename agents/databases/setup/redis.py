@@ -19,6 +19,7 @@ from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.checks.settings import Settings
 from agents.common.foreign_text import command_line
 from agents.common.linux import presence
+from agents.common.process import programs
 from agents.databases.setup import redis_log
 from agents.databases.setup.job import Found, Job
 from agents.databases.setup.server import ENABLED_UNITS, Server, reach, started_at_boot
@@ -217,7 +218,11 @@ def _has_keys(folder: Path) -> bool:
     files = (each for each in folder.rglob("*") if presence.is_file(each) and each.stat().st_size)
     try:
         check = f"{_product()}-check-rdb"
-        return any("] 0 keys read" not in run(check, each) for each in files if each.suffix != ".manifest")
+        return any(
+            "] 0 keys read" not in run(check, each, limit_s=programs.WORK_S)
+            for each in files
+            if each.suffix != ".manifest"
+        )
     except StepError:  # It is a log of changes, or damaged.
         return True
 

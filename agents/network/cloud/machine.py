@@ -72,7 +72,7 @@ def operate(action: str, ip: str, nic: str = "") -> subprocess.CompletedProcess[
     given = {"ip": ip, "nic": nic, "announce_count": "0", "preferred_lft": "0"}
     variables = {name: value for name, value in os.environ.items() if not name.startswith("OCF_RESKEY_")}
     variables |= {f"OCF_RESKEY_{name}": value for name, value in given.items()} | {"OCF_EXIT_REASON_PREFIX": " "}
-    return programs.run((CODE_ROOT / "agents/ocf/IPaddr", action), env=variables)
+    return programs.try_run((CODE_ROOT / "agents/ocf/IPaddr", action), env=variables)
 
 
 @contextmanager

@@ -28,7 +28,7 @@ Interface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
 def ip(*words: object) -> Any:
     """Run `ip`, and return its JSON. Raise AgentFailure."""
     command = ["ip", "-json", *map(str, words)]
-    ended = programs.run(command)
+    ended = programs.try_run(command)
     if ended.returncode != 0:
         raise AgentFailure(f"{' '.join(command)}: {ended.stderr.strip()}")
     return json.loads(ended.stdout or "[]")

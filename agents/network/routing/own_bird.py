@@ -52,7 +52,7 @@ class OwnBird:
                 os.chown(path, -1, group)
                 path.chmod(mode)
             command += ["-u", USER, "-g", str(group)]
-        parsed = programs.run([*command, "-p"], cwd=self._folder)
+        parsed = programs.try_run([*command, "-p"], cwd=self._folder)
         if parsed.returncode != 0:
             raise AgentFailure(f"BIRD refuses its configuration; expected BIRD 2 or 3: {parsed.stderr.strip()}")
         self._process, self._loaded = subprocess.Popen(command, cwd=self._folder), configuration

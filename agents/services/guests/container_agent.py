@@ -95,4 +95,4 @@ class Container(Agent):
 
     def _last_words(self) -> str:
         words = ("podman", "logs", "--tail=2", "--", self.name)
-        return programs.run(words, stderr=subprocess.STDOUT).stdout or "it wrote nothing"
+        return programs.try_output(words, stderr=subprocess.STDOUT) or "it wrote nothing"

@@ -58,7 +58,7 @@ class Here:
     def copy(self, chosen: Sequence[Item], into: str) -> str:
         names = b"".join(os.fsencode(each.path) + b"\0" for each in chosen)
         command = ("rsync", "-ldogtpAXRS", *xattrs.RSYNC_FILTERS, "--from0", "--files-from=-", "/", ".")
-        return programs.run(command, text=names, cwd=into).stderr.partition("\n")[0]
+        return programs.try_run(command, text=names, cwd=into).stderr.partition("\n")[0]
 
     def release(self, done: Sequence[Item]) -> None:
         for item in done:

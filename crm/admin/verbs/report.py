@@ -37,6 +37,7 @@ from lxml import etree
 from agents.common import known_agents, secrecy
 from agents.common.foreign_text import printable
 from agents.common.ipc.errors import ApiError
+from agents.common.process import programs
 from agents.runner.paths import AgentPaths
 from agents.runner.systemd import variables
 from agents.runner.systemd.units import unit_name
@@ -303,11 +304,11 @@ def _end_of(path: Path, size: int = LOG_BYTES) -> str:
 def _journal(wanted: Wanted, unit: str = "vigild", *options: str) -> str:
     span = [f"--since=@{int(wanted.begin_s)}", f"--until=@{int(wanted.end_s) + 1}"]
     command = ["journalctl", "--no-pager", "-o", "short-iso-precise", "-u", unit, *span, *options]
-    return _as_text(subprocess.run(command, capture_output=True, check=True, timeout=60).stdout)
+    return _as_text(programs.run_raw(command, capture_output=True, check=True, limit_s=60).stdout)
 
 
 def _unit_journal(wanted: Wanted, unit: str) -> str:
-    shown = subprocess.run(["systemctl", *variables.SHOW, unit], capture_output=True, check=True, timeout=60).stdout
+    shown = programs.run_raw(["systemctl", *variables.SHOW, unit], capture_output=True, check=True, limit_s=60).stdout
     values = map(printable, variables.find_secrets_in(shown.decode(errors="replace")))
     return secrecy.without_values(_journal(wanted, unit, "--reverse", f"--lines={UNIT_LINES}"), values)
 

@@ -5,9 +5,9 @@ from standard input and returns the user. So PAM, whose modules may block or cra
 stay out of the daemon. A browser proves a certificate by signing a challenge; the key never leaves the browser.
 """
 
-import asyncio
 import datetime
 import json
+import os
 import sys
 from collections import deque
 from collections.abc import Mapping
@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.runner.process import run_process
 lazy from crm.cib.records.certificates import number_of
 
 SERVICE: Final = "vigil"
@@ -64,25 +65,14 @@ class Attempts:
 
 async def ask(proof: Mapping[str, str]) -> dict[str, str] | None:
     """Return the user that a proof belongs to, or None for a wrong proof. Raise ApiError if it cannot be checked."""
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "crm.daemon.auth.logins"),
-        stdin=asyncio.subprocess.PIPE,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-        start_new_session=True,  # A login gets none of the daemon's weight.
-    )
-    try:
-        async with asyncio.timeout(LIMIT_S):
-            output, fault = await process.communicate(json.dumps(proof).encode())
-    except TimeoutError:
-        raise ApiError(errors.TIMEOUT, f"no answer about this login within {LIMIT_S:.0f} s") from None
-    finally:
-        if process.returncode is None:
-            process.kill()
-    if process.returncode != 0:
-        text = fault.decode(errors="replace").strip().rpartition("\n")[2]
+    command = (sys.executable, "-m", "crm.daemon.auth.logins")
+    ended = await run_process(command, os.environ, int(LIMIT_S * 1000), stdin=json.dumps(proof).encode(), cwd=".")
+    if ended.timed_out:
+        raise ApiError(errors.TIMEOUT, f"no answer about this login within {LIMIT_S:.0f} s")
+    if ended.code != 0:
+        text = ended.stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise ApiError(errors.FAILED, f"logins cannot be checked on this node: {text}")
-    found: dict[str, str] | None = json.loads(output)
+    found: dict[str, str] | None = json.loads(ended.stdout)
     return found
 
 

@@ -1,11 +1,13 @@
 """Gives the gateway of the network API its address and a certificate."""
 
 import asyncio
+import os
 import sys
 from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.runner.process import run_process
 from crm.api.server import Call
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.node.assembly import Node
@@ -46,20 +48,10 @@ async def issue_certificate(key_file: str, role: str, name: str, *hosts: str) ->
 
     The libraries for it are larger than the daemon, which needs them for nothing else.
     """
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "crm.config.credentials", key_file, role, name, *hosts),
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    try:
-        async with asyncio.timeout(ISSUE_LIMIT_S):
-            output, fault = await process.communicate()
-    except TimeoutError:
-        raise ApiError(errors.TIMEOUT, f"no certificate for the {role} within {ISSUE_LIMIT_S:.0f} s") from None
-    finally:
-        if process.returncode is None:
-            process.kill()
-    if process.returncode != 0:
-        raise ApiError(errors.FAILED, f"no certificate for the {role}: {fault.decode(errors='replace').strip()}")
-    return output.decode("ascii")
+    command = (sys.executable, "-m", "crm.config.credentials", key_file, role, name, *hosts)
+    ended = await run_process(command, os.environ, int(ISSUE_LIMIT_S * 1000), cwd=".")
+    if ended.timed_out:
+        raise ApiError(errors.TIMEOUT, f"no certificate for the {role} within {ISSUE_LIMIT_S:.0f} s")
+    if ended.code != 0:
+        raise ApiError(errors.FAILED, f"no certificate for the {role}: {ended.stderr.decode(errors='replace').strip()}")
+    return ended.stdout.decode("ascii")

@@ -1,6 +1,7 @@
 """Base class of API methods that change every member. It asks all members, and replaces vigil.toml."""
 
 import asyncio
+import os
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from pathlib import Path
@@ -10,6 +11,8 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.linux import presence
 from agents.common.linux.durable import flush
+from agents.common.process import programs
+from agents.runner.process import run_process
 from crm.daemon.methods.base import ASK_AGAIN_S
 from crm.daemon.methods.change_lock import CURRENT, ChangeLock
 from crm.daemon.methods.quorum import QuorumMethods
@@ -179,14 +182,12 @@ def replace_file(source: Path) -> None:
 
 async def config(*words: str) -> str:
     """Return the output of `python -m crm.config`. A separate process keeps pydantic out of the daemon."""
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "crm.config", *words),
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    output, trouble = await process.communicate()
-    if process.returncode:
-        code = errors.BAD_REQUEST if process.returncode == EX_USAGE else errors.REFUSED
-        raise ApiError(code, trouble.decode(errors="replace").strip().replace("\n", "; "))
-    return output.decode()
+    command = (sys.executable, "-m", "crm.config", *words)
+    # Users read the resolved settings, so the program keeps the daemon's umask.
+    ended = await run_process(command, os.environ, programs.LIMIT_S * 1000, cwd=".", umask=-1)
+    if ended.timed_out:
+        raise ApiError(errors.TIMEOUT, f"the work on this node's settings has not ended within {programs.LIMIT_S} s")
+    if ended.code != 0:
+        code = errors.BAD_REQUEST if ended.code == EX_USAGE else errors.REFUSED
+        raise ApiError(code, ended.stderr.decode(errors="replace").strip().replace("\n", "; "))
+    return ended.stdout.decode()

@@ -8,7 +8,6 @@ import errno
 import json
 import os
 import queue
-import subprocess
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
@@ -21,6 +20,7 @@ from agents.checks.disk_space import LOST, is_read_only_on_purpose
 from agents.common.foreign_text import unescape_path
 from agents.common.linux import mount_table, writability
 from agents.common.linux.mount_table import Mount
+from agents.common.process import programs
 from agents.common.process.daemon_thread import errand
 from agents.storage.drbd import local_disk
 from crm.cib.records.node_faults import Kind
@@ -229,7 +229,8 @@ def _write_block(mount: Mount) -> None:
 
 def _start(_: str) -> Outcome:
     try:
-        ended = subprocess.run(("/bin/true",), env={}, check=False)
+        # The tracker judges a test that hangs, so this one must not end by itself.
+        ended = programs.run_raw(("/bin/true",), env={}, limit_s=programs.WORK_S)
     except OSError as error:
         if error.errno in (*_EXHAUSTED, *_DAMAGED):
             return Outcome(Result.FAILED, f"no process can be started: {error.strerror}")

@@ -1,13 +1,13 @@
 """Finds the program that listens on a port of this machine. An agent only says that its port is in use."""
 
 import re
-import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from agents.common import secrecy
 from agents.common.foreign_text import command_line
+from agents.common.process import programs
 
 _USER: Final = re.compile(r'\(\("([^"]+)",pid=(\d+)')
 _SERVICE: Final = re.compile(r"/([^/\n]+\.service)(?:/[^\n]*)?$", re.MULTILINE)
@@ -25,14 +25,9 @@ class PortUser:
 
 def user_of(port: str) -> PortUser | None:
     """Return the program that listens on a port. None if there is none, or if it cannot be found out."""
-    try:
-        done = subprocess.run(
-            ["ss", "-Htulnp", f"sport = :{port}"], capture_output=True, text=True, check=False, timeout=LOOK_S
-        )
-    except OSError, subprocess.TimeoutExpired:
-        return None
+    listed = programs.try_output(["ss", "-Htulnp", f"sport = :{port}"], limit_s=LOOK_S)
     # Nearly all messages are about TCP, and UDP has ports of its own.
-    lines = sorted(done.stdout.splitlines(), key=lambda line: not line.startswith("tcp"))
+    lines = sorted(listed.splitlines(), key=lambda line: not line.startswith("tcp"))
     found = _USER.search("\n".join(lines))
     if found is None:
         return None

@@ -9,13 +9,13 @@ that DRBD 8 does not set. After their `--timeout`, both let a primary write on a
 
 import glob
 import re
-import subprocess
 from collections.abc import Callable, Collection, Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
 from agents.checks.problem import Cause
+from agents.common.process import programs
 from crm.admin.verbs.calling_programs import Call, instead_of
 
 CONFIGURATION: Final = Path("/etc/drbd.conf")
@@ -94,11 +94,7 @@ def kernel_version(loaded: Path = LOADED) -> int | None:
     try:
         text = loaded.read_text(encoding="utf-8", errors="replace").removeprefix("version:")
     except OSError:
-        try:
-            asked = ["modinfo", "-F", "version", "drbd"]
-            text = subprocess.run(asked, capture_output=True, text=True, timeout=MODINFO_LIMIT_S, check=False).stdout
-        except OSError, subprocess.TimeoutExpired:
-            return None
+        text = programs.try_output(["modinfo", "-F", "version", "drbd"], limit_s=MODINFO_LIMIT_S)
     found = re.match(r"\s*(\d+)\.", text)
     return int(found[1]) if found else None
 

@@ -1,8 +1,7 @@
 """Finds a watcher for poison pills that runs now, but would be missing after the next boot."""
 
-import subprocess
-
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.process import programs
 from agents.runner.host import has_systemd
 from fencing.poison import settings
 from fencing.poison.settings import WATCHER
@@ -18,4 +17,4 @@ def lasting() -> list[HostProblem]:
 
 
 def _watcher(question: str) -> bool:
-    return subprocess.run(("systemctl", question, WATCHER), capture_output=True, check=False).returncode == 0
+    return programs.run(("systemctl", question, WATCHER)).returncode == 0

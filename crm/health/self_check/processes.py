@@ -2,9 +2,9 @@
 
 import os
 import shutil
-import subprocess
 from pathlib import Path
 
+from agents.common.process import programs
 from crm.api.client import socket_path
 
 
@@ -45,5 +45,4 @@ def stay_out_after_a_boot() -> bool:
     if os.geteuid() or not shutil.which("systemctl"):
         return False
     asked = ["systemctl", "show", "--property=ActiveState,UnitFileState", "vigild"]
-    shown = subprocess.run(asked, capture_output=True, check=False).stdout.split()
-    return {b"ActiveState=active", b"UnitFileState=disabled"} <= set(shown)
+    return {"ActiveState=active", "UnitFileState=disabled"} <= set(programs.run(asked).stdout.split())

@@ -5,11 +5,11 @@ Theory of operation. The addresses of the links must be on interfaces that are u
 """
 
 import json
-import subprocess
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from agents.common.foreign_text import command_line
+from agents.common.process import programs
 from crm.api.status_answer import NetworkTrouble
 
 LOOK_S: Final = 2.0
@@ -24,11 +24,8 @@ def look(links: Sequence[Mapping[str, Any]]) -> NetworkTrouble | None:
     failing = all(each.get("last_error") for each in links)
     addresses = {str(each["address"]) for each in links if each.get("address")}
     try:
-        done = subprocess.run(
-            ["ip", "-json", "address", "show"], capture_output=True, text=True, check=False, timeout=LOOK_S
-        )
-        interfaces = json.loads(done.stdout)
-    except OSError, subprocess.TimeoutExpired, ValueError:
+        interfaces = json.loads(programs.try_output(["ip", "-json", "address", "show"], limit_s=LOOK_S))
+    except ValueError:
         return None
     return trouble(interfaces, addresses, failing=failing)
 

@@ -8,7 +8,6 @@ A parameter that has different spellings in the meta-data and in the code has no
 import os
 import re
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -17,6 +16,7 @@ from lxml import etree
 
 from agents.common.durations import milliseconds
 from agents.common.foreign_text import command_line
+from agents.common.process import programs
 from agents.runner.metadata import AgentMetadata
 from crm.shell.agent_tester.report import Finding, Verdict
 
@@ -101,7 +101,7 @@ def _text(path: Path, data: bytes) -> Iterator[Finding]:
     if shell is not None and not in_python:
         name = shell.group(1).decode()
         program = shutil.which(name) or "/bin/sh"
-        checked = subprocess.run((program, "-n", str(path)), capture_output=True, text=True, check=False)
+        checked = programs.try_run((program, "-n", path))
         if checked.returncode != 0:
             said = (checked.stderr.strip().splitlines() or ["it is not understood"])[0]
             yield _broken("syntax", f"{name} understands it", said, "")

@@ -21,6 +21,7 @@ from typing import Annotated, Final
 import typer
 
 from agents.common.foreign_text import decode, printable, unescape_path
+from agents.common.process import programs
 from crm import config as configuration
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import ShellError
@@ -67,11 +68,11 @@ def over_ssh(
     """Run a shell command on another host. Without an ssh key it fails, and does not ask for a password."""
     words = [*_SSH, host.address, "--", command]
     try:
-        return subprocess.run(words, input=given or b"", capture_output=True, check=False, timeout=limit_s)
+        return programs.run_raw(words, input=given or b"", capture_output=True, limit_s=limit_s)
     except FileNotFoundError:
         raise ShellError("ssh is not installed here; this command needs it") from None
-    except subprocess.TimeoutExpired:
-        return subprocess.CompletedProcess(words, 124, b"", f"no end after {limit_s:.0f} s".encode())
+    except programs.Overdue:
+        return subprocess.CompletedProcess(words, programs.LATE, b"", f"no end after {limit_s:.0f} s".encode())
 
 
 def _on_each(
@@ -156,9 +157,9 @@ def _copy_folder(shell: Shell, path: Path, chosen: Sequence[Host], config: Path)
     if config.resolve().is_relative_to(path.resolve()) and _names_its_node(config.read_bytes()):
         raise ShellError(f"{path} has {config}, which says which node this is; expected a folder without it")
     # rsync would give the files of an unknown user to whoever has the same number there.
-    listed = subprocess.run(["find", f"{path}/", "-printf", r"passwd %u\ngroup %g\n"], capture_output=True, check=False)
+    listed = programs.run(["find", f"{path}/", "-printf", r"passwd %u\ngroup %g\n"])
     checks = _making_folders(path)
-    for table, _, name in (line.partition(" ") for line in sorted(set(_words(listed.stdout).splitlines()))):
+    for table, _, name in (line.partition(" ") for line in sorted(set(listed.stdout.splitlines()))):
         if not name.isdecimal():
             lacks = shlex.quote(f"there is no {'user' if table == 'passwd' else table} {name}")
             checks += f"{{ getent {table} {shlex.quote(name)} >/dev/null || {{ echo {lacks} >&2; false; }}; }} && "
@@ -197,7 +198,7 @@ def _rsync(host: Host, path: Path, *options: str) -> subprocess.CompletedProcess
     address = f"[{host.address}]" if ":" in host.address else host.address
     words = ["rsync", "-aAXs", "--checksum", f"--timeout={LIMIT_S}", f"--rsh={shlex.join(_SSH)}", *options]
     try:
-        return subprocess.run([*words, "./", f"{address}:{path}/"], cwd=path, input=b"", capture_output=True)
+        return programs.run_raw([*words, "./", f"{address}:{path}/"], cwd=path, input=b"", capture_output=True)
     except FileNotFoundError:
         raise ShellError("rsync is not installed here; a folder needs it on all nodes") from None
     except OSError as error:

@@ -27,6 +27,7 @@ import typer
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.process import programs
 from crm.admin.verbs.target import edit
 from crm.api.status_answer import StatusAnswer
 from crm.cib.records import updates
@@ -399,7 +400,8 @@ class Worker:
 
     def _sh(self, node: str, command: str) -> subprocess.CompletedProcess[bytes]:
         if node == self._here:
-            return subprocess.run(["/bin/sh", "-c", command], capture_output=True, check=False)
+            # A package manager that is killed leaves the node half updated.
+            return programs.run_raw(["/bin/sh", "-c", command], capture_output=True, limit_s=programs.WORK_S)
         return all_nodes.over_ssh(self._hosts[node], command, limit_s=self._timeout_s)
 
     def _until(self, condition: Callable[[], bool], problem: str, limit_s: int = 0) -> None:

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.linux import durable
+from agents.common.process import programs
 from crm.shell.cluster.level import CONFIG
 from crm.shell.session import ShellError
 
@@ -168,11 +169,8 @@ def disable() -> None:
 
 def last_words() -> tuple[str, ...]:
     """Return the last lines of the service's log."""
-    if shutil.which("journalctl") is None:
-        return ()
     command = ["journalctl", "--no-pager", "--output=cat", f"--lines={LAST_WORDS}", f"--unit={NAME}"]
-    said = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
-    return tuple(said.stdout.splitlines())
+    return tuple(programs.try_output(command).splitlines())
 
 
 def _wanted() -> None:
@@ -186,7 +184,7 @@ def _is_enabled() -> bool:
 
 
 def _systemctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(["systemctl", *words], capture_output=True, text=True, errors="replace", check=False)
+    return programs.run(["systemctl", *words])
 
 
 def _demand(*words: str) -> None:

@@ -2,7 +2,6 @@
 
 import os
 import pwd
-import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import suppress
@@ -15,6 +14,7 @@ import typer
 
 from agents.common.foreign_text import command_line
 from agents.common.ipc.errors import ApiError
+from agents.common.process import programs
 from crm.admin.verbs.logins import login_links
 from crm.shell.commandline.help_page import GroupedHelp
 from crm.shell.lab import cluster, layout
@@ -218,10 +218,10 @@ def run(
         raise LabError("which command? crm lab run NODE -- COMMAND ...")
     prefix, environment = cluster.enter(layout.load(name), node)
     try:
-        result = subprocess.run([*prefix, *words], env=environment, check=False)
+        code = programs.run_attended([*prefix, *words], env=environment)
     except FileNotFoundError as error:
         raise LabError(f"{error.filename}: no such command") from None
-    raise typer.Exit(result.returncode if result.returncode >= 0 else 128 - result.returncode)
+    raise typer.Exit(code if code >= 0 else 128 - code)
 
 
 def prompt_environment(shell: str, node: str) -> dict[str, str]:

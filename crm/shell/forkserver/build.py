@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.process import programs
 from crm.shell.forkserver.commands import COMMANDS
 
 COMPILERS = ("cc", "gcc", "clang")
@@ -51,7 +52,7 @@ def _compiled(source: Path) -> bytes | None:
         program = Path(folder, "program")
         flags = ("-O2", "-Wall", "-Wextra", "-s", f'-DSTART="{START}"')
         try:
-            subprocess.run([*compiler, *flags, "-o", program, source], check=True)
+            programs.run_raw([*compiler, *flags, "-o", program, source], check=True, limit_s=programs.JOB_S)
             return program.read_bytes()
         except OSError, subprocess.CalledProcessError:
             sys.stderr.write(f"{compiler[0]} is missing or has failed: Python does the work of {source.name}, slower\n")

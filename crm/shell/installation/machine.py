@@ -7,7 +7,6 @@ has the package is left to its package manager. vigild is never restarted here, 
 import os
 import shutil
 import stat
-import subprocess
 import sys
 import sysconfig
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.process import programs
 from agents.runner.paths import SYSTEM_PATH
 from crm.shell.installation import layout, placing
 from crm.shell.installation.layout import Installation
@@ -39,7 +39,7 @@ def this_installation() -> Installation:
 def is_packaged() -> bool:
     """Return whether dpkg or rpm has installed Vigil on this machine."""
     return any(
-        shutil.which(program) and subprocess.run([program, option, DAEMON], capture_output=True).returncode == 0
+        shutil.which(program) and programs.run([program, option, DAEMON]).returncode == 0
         for program, option in (("dpkg-query", "-S"), ("rpm", "-qf"))
     )
 
@@ -135,7 +135,7 @@ def _node_runs() -> bool:
 
 def _systemctl(*words: str) -> str:
     program = shutil.which("systemctl")
-    return subprocess.run([program, *words], capture_output=True, text=True).stdout.strip() if program else ""
+    return programs.run([program, *words]).stdout.strip() if program else ""
 
 
 def _script(name: str) -> list[str]:
@@ -144,8 +144,8 @@ def _script(name: str) -> list[str]:
 
 def _run(*words: str) -> list[str]:
     """Run a program, and return the lines that it has printed."""
-    environment = {**os.environ, "PATH": SYSTEM_PATH}
-    ended = subprocess.run(words, env=environment, capture_output=True, text=True, errors="replace")
+    # The scripts stop and start the node, and an interruption would leave it half installed.
+    ended = programs.try_run(words, variables={"PATH": SYSTEM_PATH}, limit_s=programs.WORK_S)
     if ended.returncode != 0:
         raise InstallationError(f"{words[0]} failed: {ended.stderr.strip()}")
     return (ended.stdout + ended.stderr).splitlines()

@@ -8,11 +8,11 @@ import asyncio
 import contextlib
 import os
 import socket
-import subprocess
 import sys
 from pathlib import Path
 from typing import Final
 
+from agents.common.process import programs
 from crm.shell.lab import layout
 from crm.shell.lab.layout import Lab, LabError
 
@@ -26,10 +26,8 @@ def start(lab: Lab) -> None:
     """
     with (lab.folder / "browser.log").open("ab") as log:
         command = [sys.executable, "-m", "crm.shell.lab.browser", str(lab.folder)]
-        environment = os.environ | {"VIGIL_LAB_HOME": str(lab.folder.parent)}
-        result = subprocess.run(
-            command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", env=environment, check=False
-        )
+        variables = {"VIGIL_LAB_HOME": str(lab.folder.parent)}
+        result = programs.run(command, stdout=log, stderr=log, cwd="/", variables=variables)
     if result.returncode != 0:
         raise LabError((lab.folder / "browser.log").read_text(errors="replace").strip())
 

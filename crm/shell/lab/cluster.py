@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from agents.common.ipc.errors import ApiError
+from agents.common.process import programs
 from crm.api.client import Client
 from crm.shell.lab import browser, isolation, layout, systemd_init
 from crm.shell.lab.client import ask
@@ -180,16 +181,8 @@ def _start_keeper(lab: Lab) -> None:
     with log.open("ab") as said:
         try:
             # The command ends as soon as the keeper is ready, and the keeper continues.
-            result = subprocess.run(
-                command,
-                stdin=subprocess.DEVNULL,
-                stdout=said,
-                stderr=said,
-                cwd="/",
-                timeout=KEEPER_LIMIT_S,
-                check=False,
-            )
-        except subprocess.TimeoutExpired:
+            result = programs.run(command, stdout=said, stderr=said, cwd="/", limit_s=KEEPER_LIMIT_S)
+        except programs.Overdue:
             raise LabError(f"the keeper did not come up within {KEEPER_LIMIT_S:.0f} s; see {log}") from None
     if result.returncode != 0:
         lines = log.read_text(errors="replace").strip().splitlines()
@@ -279,10 +272,12 @@ def _enter_client(lab: Lab) -> list[str]:
     return ["nsenter", "--target", str(_keeper_pid(lab.folder)), *user, "--net", "--"]
 
 
-def run(lab: Lab, node: str, command: list[str], **options: Any) -> subprocess.CompletedProcess[Any]:
-    """Run a command on a node; `options` go to subprocess.run."""
+def run(
+    lab: Lab, node: str, command: list[str], timeout: float = programs.JOB_S, **options: Any
+) -> subprocess.CompletedProcess[Any]:
+    """Run a command on a node. `timeout` and `options` are those of subprocess.run."""
     prefix, environment = enter(lab, node)
-    return subprocess.run([*prefix, *command], env=environment, check=False, **options)
+    return programs.run_raw([*prefix, *command], env=environment, limit_s=timeout, **options)
 
 
 def check_node(lab: Lab, node: str) -> None:

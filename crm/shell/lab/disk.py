@@ -25,6 +25,7 @@ from pathlib import Path
 
 from agents.common.code_root import CODE_ROOT
 from agents.common.linux import mount_table
+from agents.common.process.programs import run_raw
 
 SIZE = 64 << 30
 """Size of the disk in bytes. The file only takes the space of its contents."""
@@ -63,7 +64,7 @@ def make(path: Path, *, forgets: bool = False) -> str:
     journal = ("-J", f"size={JOURNAL_MIB}") if forgets else ("-O", "^has_journal")
     options = ("-q", "-F", "-m", "0", *journal, "-E", "lazy_itable_init=1,lazy_journal_init=1", "-i", "65536")
     try:
-        subprocess.run(("mkfs.ext4", *options, str(path)), check=True, capture_output=True)
+        run_raw(("mkfs.ext4", *options, str(path)), check=True, capture_output=True)
     except (OSError, subprocess.CalledProcessError) as error:
         path.unlink()
         return f"the nodes have no disks of their own: {error}"
@@ -125,7 +126,7 @@ def insert(disk: Path, same: Iterable[Path], own_tmp: bool, state: Path | None =
     """
     held, upper = KEPT / "same", TOP
     upper.mkdir(parents=True)
-    subprocess.run(("mount", "-o", f"loop,{FORGETFUL}" if state else "loop", str(disk), str(upper)), check=True)
+    run_raw(("mount", "-o", f"loop,{FORGETFUL}" if state else "loop", str(disk), str(upper)), check=True)
     FILLER.unlink(missing_ok=True)  # On a full disk, the overlays would be read-only.
     tops = sorted(path for path in Path("/").iterdir() if path.is_dir() and not path.is_symlink())
     own = [path for path in tops if path.name not in _not_on_disk(own_tmp)]
@@ -171,7 +172,7 @@ def _take_state(state: Path) -> None:
     own = TOP / "state"
     if not own.exists():
         shutil.copytree(state, own)
-        subprocess.run(("sync", "--file-system", str(own)), check=True)
+        run_raw(("sync", "--file-system", str(own)), check=True)
     mount(str(own), state, "", _MS_BIND)
 
 

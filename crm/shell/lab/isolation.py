@@ -7,9 +7,9 @@ plain processes.
 
 import os
 import shutil
-import subprocess
 from dataclasses import dataclass
 
+from agents.common.process import programs
 from crm.shell.lab.layout import Isolation, LabError
 
 TRY_TIMEOUT_S = 60
@@ -31,13 +31,10 @@ class Verdict:
 def _try(prefix: list[str]) -> str:
     """Try to isolate a process like a machine. Return an empty text if this works, else the reason."""
     try:
-        result = subprocess.run(
-            [*prefix, "sh", "-c", _TRIAL], capture_output=True, text=True, timeout=TRY_TIMEOUT_S, check=False
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
+        result = programs.run([*prefix, "sh", "-c", _TRIAL], limit_s=TRY_TIMEOUT_S)
+    except OSError as error:
         return str(error)
-    lines = result.stderr.strip().splitlines()
-    return "" if result.returncode == 0 else (lines[-1] if lines else f"exit code {result.returncode}")
+    return programs.last_words(result) if result.returncode else ""
 
 
 def namespace_prefix(rootless: bool) -> list[str]:

@@ -23,6 +23,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from agents.common.process import programs
 from crm.shell.lab import disk, systemd_init
 
 MARKER = "VIGIL_LAB_NODE"
@@ -32,7 +33,7 @@ _PR_SET_CHILD_SUBREAPER = 36
 
 
 def _sh(*command: str) -> None:
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+    programs.run_raw(command, check=True, stdout=subprocess.DEVNULL)
 
 
 def make_own_mounts(

@@ -11,13 +11,13 @@ import os
 import shutil
 import signal
 import socket
-import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
 from agents.common.code_root import CODE_ROOT
+from agents.common.process import programs
 from crm.shell.lab.disk import mount
 
 SYSTEMD = (Path("/lib/systemd/systemd"), Path("/usr/lib/systemd/systemd"))
@@ -143,7 +143,7 @@ def _prepare() -> None:
     create = shutil.which("systemd-tmpfiles")
     if create is not None:
         without = (f"--exclude-prefix={path}" for path in ("/tmp", "/var/tmp", "/dev", "/sys", "/proc"))
-        subprocess.run((create, "--create", "--boot", *without), check=False, capture_output=True)
+        programs.try_run((create, "--create", "--boot", *without))
 
 
 def _write_units(python: str, config: str, log: str, environment: Mapping[str, str], console: Sequence[str]) -> None:
@@ -173,4 +173,4 @@ def _pass_on_orders(keeper: socket.socket) -> None:
         for line in orders:
             verb = {"stop-vigild": "stop", "start-vigild": "start"}.get(json.loads(line)["do"])
             if verb is not None:
-                subprocess.run(("systemctl", "--no-block", verb, "vigild"), check=False, stdout=subprocess.DEVNULL)
+                programs.try_run(("systemctl", "--no-block", verb, "vigild"), stderr=None)

@@ -8,12 +8,12 @@ leaving the level asks the user; a script commits them.
 
 import difflib
 import re
-import subprocess
 import sys
 from enum import StrEnum
 from typing import Any, Final
 
 from agents.common.ipc.errors import ApiError
+from agents.common.process import programs
 from crm.admin.editing.grammar import lexer
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import text_of
@@ -93,7 +93,7 @@ class Walker:
         if text.startswith("!"):
             if self.shell.preview:
                 raise only_reading()
-            return Outcome.GOOD if subprocess.run(text[1:], shell=True, check=False).returncode == 0 else Outcome.FAILED
+            return Outcome.GOOD if programs.run_attended(("/bin/sh", "-c", text[1:])) == 0 else Outcome.FAILED
         level = self.path
         if program := _PROGRAM.match(text):
             text = text[program.end() :]

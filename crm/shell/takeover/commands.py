@@ -10,13 +10,13 @@ hides Pacemaker's own unit, which therefore cannot start beside Vigil.
 
 import os
 import shutil
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from agents.common.process import programs
 from agents.runner.paths import PACEMAKERS_COMMANDS
 from crm import config as configuration
 from crm.admin.verbs.calling_programs import beginning, is_vigils
@@ -200,7 +200,7 @@ def _systemd(*words: str) -> None:
 
 
 def _run(*words: str | Path) -> str:
-    ended = subprocess.run(words, capture_output=True, text=True, errors="replace", check=False)
+    ended = programs.try_run(words)
     if ended.returncode != 0:
         raise ShellError(f"{' '.join(map(str, words))} failed", tuple(ended.stderr.splitlines()[-3:]))
     return ended.stdout

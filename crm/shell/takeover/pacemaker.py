@@ -3,7 +3,6 @@
 import os
 import re
 import socket
-import subprocess
 import time
 from collections.abc import Iterable
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Final
 from lxml import etree
 
 from agents.common.foreign_text import command_line
+from agents.common.process import programs
 from crm.cib import xml
 from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
@@ -37,13 +37,9 @@ def ask(command: str, *words: str) -> str:
     # These variables may select a shadow or a file, but only the running cluster counts here.
     environment = {name: value for name, value in os.environ.items() if name not in ("CIB_file", "CIB_shadow")}
     try:
-        ended = subprocess.run(
-            [path, *words], capture_output=True, text=True, check=False, timeout=LIMIT_S, env=environment
-        )
+        ended = programs.try_run([path, *words], limit_s=LIMIT_S, env=environment)
     except OSError as error:
         raise ShellError(f"cannot start {path}: {error.strerror}") from None
-    except subprocess.TimeoutExpired:
-        raise ShellError(f"{path} {' '.join(words)} has not ended after {LIMIT_S} s") from None
     if ended.returncode != 0:
         said = (ended.stderr or ended.stdout).strip().splitlines()
         raise ShellError(f"{command} {' '.join(words)} failed ({ended.returncode})", tuple(said[-3:]))
@@ -86,20 +82,20 @@ def is_running() -> bool:
 def stop_here() -> None:
     """Stop Pacemaker on this node and keep it off at the next boot. Start it again when it cannot be stopped."""
     for service in SERVICES[1:] if are_taken() else SERVICES:
-        ended = subprocess.run(["systemctl", "stop", service], capture_output=True, text=True, check=False)
+        ended = programs.run(["systemctl", "stop", service], limit_s=programs.WORK_S)  # It waits for the resources.
         if ended.returncode != 0:
             start_here()
             raise ShellError(
                 f"{service} cannot be stopped; it was started again", tuple(ended.stderr.splitlines()[-3:])
             )
-    subprocess.run(["systemctl", "disable", "--quiet", *_services()], check=False)
+    programs.run_raw(["systemctl", "disable", "--quiet", *_services()])
 
 
 def start_here() -> None:
     give_back()
     services = _services()
-    subprocess.run(["systemctl", "enable", "--quiet", *services], check=False)
-    ended = subprocess.run(["systemctl", "start", *reversed(services)], capture_output=True, text=True, check=False)
+    programs.run_raw(["systemctl", "enable", "--quiet", *services])
+    ended = programs.try_run(["systemctl", "start", *reversed(services)])
     if ended.returncode != 0:
         raise ShellError("Pacemaker cannot be started", tuple(ended.stderr.splitlines()[-3:]))
 

@@ -5,11 +5,11 @@ SBD's own daemon stops with corosync (`PartOf=corosync.service`). Then no progra
 whether a node reads its messages, and `vigil-sbd` replaces the daemon on every node.
 """
 
-import subprocess
 from typing import Final
 
 from lxml import etree
 
+from agents.common.process import programs
 from crm.shell.session import ShellError
 
 DEVICES: Final = {"fence_sbd": "devices", "external/sbd": "sbd_device"}
@@ -81,7 +81,7 @@ def has_unit(name: str = WATCHER) -> bool:
 
 
 def _systemctl(action: str, unit: str, *, must: bool = True) -> int:
-    ended = subprocess.run(["systemctl", action, f"{unit}.service"], capture_output=True, text=True, check=False)
+    ended = programs.run(["systemctl", action, f"{unit}.service"])
     if must and ended.returncode != 0:
         raise ShellError(f"systemctl {action} {unit} failed", tuple(ended.stderr.splitlines()[-3:]))
     return ended.returncode

@@ -6,12 +6,12 @@ without SBD, while the others still have quorum. Only then do the nodes change. 
 does what SBD did. It has the same rule, so on the way back all nodes leave Vigil together.
 """
 
-import subprocess
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from lxml import etree
 
+from agents.common.process import programs
 from crm.cib.nvpairs import OPTIONS
 from crm.cib.settings import Reader
 from crm.config import Config
@@ -77,7 +77,7 @@ def is_running() -> bool:
 def set_enabled(*, on: bool) -> None:
     """Enable or disable SBD's service. It starts and stops with corosync, and not alone."""
     action = "enable" if on else "disable"
-    ended = subprocess.run(["systemctl", action, "--quiet", SERVICE], capture_output=True, text=True, check=False)
+    ended = programs.try_run(["systemctl", action, "--quiet", SERVICE])
     if ended.returncode != 0:
         raise ShellError(f"systemctl {action} {SERVICE} failed", tuple(ended.stderr.splitlines()[-3:]))
 

@@ -5,13 +5,13 @@
 
 import os
 import shlex
-import subprocess
 import sys
 from typing import Final
 
 lazy from lxml.etree import _Element
 
 from agents.common.ipc import errors
+from agents.common.process import programs
 from crm.admin.verbs import shadows
 from crm.admin.verbs.documents import FileTarget
 from crm.admin.verbs.problems import VerbError
@@ -110,7 +110,7 @@ def _query(command: str, given: Given, live: Target) -> int:
             print(xml.to_text(shadows.document(name)), end="")
         case "edit":
             words = shlex.split(os.environ.get("EDITOR") or "vi")
-            if subprocess.run([*words, str(path)], check=False).returncode:
+            if programs.run_attended([*words, path]):
                 raise Failure(f"{words[0]} failed", exits.ERROR)
             shadows.document(name)
         case _:
@@ -141,7 +141,7 @@ def _enter(name: str, given: Given) -> int:
         return exits.OK
     shell = os.environ.get("SHELL") or "/bin/sh"
     print(f"Working on the shadow {name}; type Ctrl-D to leave it")
-    return subprocess.run([shell], env={**os.environ, ENV_SHADOW: name}, check=False).returncode
+    return programs.run_attended([shell], env={**os.environ, ENV_SHADOW: name})
 
 
 def main(argv: list[str] | None = None) -> int:

@@ -6,13 +6,13 @@ first look reports nothing. Alerts (docs/guide/alerts.md) do the same without de
 """
 
 import os
-import subprocess
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from lxml.etree import _Element
 
+from agents.common.process import programs
 from agents.types import ExecStatus, OcfCode
 from crm.api.status_answer import FenceRequest
 from crm.cib.history import read_entry
@@ -41,7 +41,7 @@ class Watcher:
     def _tell(self, event: dict[str, str]) -> None:
         told = {f"CRM_notify_{name}": value for name, value in {"recipient": self.recipient, **event}.items()}
         try:
-            subprocess.run([self.agent], env={**os.environ, **told}, check=False, stdin=subprocess.DEVNULL)
+            programs.run([self.agent], variables=told, stdout=None, stderr=None, limit_s=programs.JOB_S)
         except OSError as error:
             raise Failure(f"cannot run {self.agent}: {error.strerror}", exits.ERROR) from None
 

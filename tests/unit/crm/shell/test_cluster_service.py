@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from agents.common.process import programs
 from crm.shell.cluster import service
 from crm.shell.session import ShellError
 
@@ -16,7 +17,7 @@ def systemd(monkeypatch: pytest.MonkeyPatch, command: str, load_state: str = "lo
         f"ExecStart={{ path=/bin/x ; argv[]={command} ; pid=0 }}\n" if command else ""
     )
     monkeypatch.setattr(service, "why_not", lambda: "")
-    monkeypatch.setattr(subprocess, "run", lambda words, **_: subprocess.CompletedProcess(words, 0, told, ""))
+    monkeypatch.setattr(programs, "run", lambda words, **_: subprocess.CompletedProcess(words, 0, told, ""))
 
 
 @pytest.mark.parametrize(
