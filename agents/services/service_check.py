@@ -25,6 +25,7 @@ lazy import json
 from agents.common.formats.maintenance_page import PAGE_ATTRIBUTE
 from agents.common.linux import presence
 from agents.common.net.health_check import FOUND, TIMEOUT_S, is_maintenance_page, problem, record, url_of
+from agents.common.process.waiting import poll
 from agents.runner.systemd import parts
 from agents.sdk import Agent, AgentFailure, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
@@ -71,14 +72,13 @@ class ServiceCheck(Agent):
     def start(self) -> None:
         self._end_page()
         began = time.monotonic()
-        deadline = began + min(self.warmup, self.timeout_s - self.answer_timeout - 1)
-        while found := problem(self.check, self.answer_timeout):
-            if time.monotonic() >= deadline:
-                raise self._failure(found, began)
-            if ended := next(filter(self._has_ended, self.units.split()), ""):
+        for left_s in poll(min(self.warmup, self.timeout_s - self.answer_timeout - 1), ASK_AGAIN_S):
+            if not (found := problem(self.check, self.answer_timeout)):
+                self._record(time.monotonic(), 0)
+                return
+            if left_s > 0 and (ended := next(filter(self._has_ended, self.units.split()), "")):
                 raise self._failure(f"{ended} has ended before its first answer", began, ended)
-            time.sleep(ASK_AGAIN_S)
-        self._record(time.monotonic(), 0)
+        raise self._failure(found, began)
 
     def stop(self) -> None:
         self.file("state").unlink(missing_ok=True)

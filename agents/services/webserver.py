@@ -20,6 +20,8 @@ import sys
 import time
 lazy from typing import Final, NoReturn
 
+from agents.common.process.waiting import wait_until
+
 OK: Final = 0  # `Final` is never evaluated, because annotations stay text.
 ERROR: Final = 1
 UNIMPLEMENTED: Final = 3
@@ -241,12 +243,7 @@ def _end(settings: Settings, pid: int, number: int, patience_s: float) -> bool:
         os.kill(pid, number)
     except ProcessLookupError:
         return True
-    deadline = time.monotonic() + patience_s
-    while running_pid(settings) == pid:
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(LOOK_S)
-    return True
+    return wait_until(lambda: running_pid(settings) != pid, patience_s, LOOK_S)
 
 
 def fetch(settings: Settings) -> bytes:

@@ -12,13 +12,13 @@ import json
 import os
 import shlex
 import signal
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar, Final
 
 from agents.common.linux import dlm, presence
+from agents.common.process.waiting import poll
 from agents.sdk import Agent, AgentFailure, Daemon, Misconfigured, State, parameter
 from agents.sdk.agent import cluster_tool
 from agents.sdk.daemon import LOOK_S, TERM_SHARE
@@ -61,12 +61,12 @@ class DLM(Agent):
         Daemon(self).start([self.daemon, "--foreground", *options])
 
     def stop(self) -> None:
-        deadline = time.monotonic() + self.timeout_s * TERM_SHARE
-        while (pid := dlm.daemon_pid()) is not None and time.monotonic() < deadline:
+        for _ in poll(self.timeout_s * TERM_SHARE, LOOK_S):
+            if (pid := dlm.daemon_pid()) is None:
+                break
             # The daemon ignores the signal until it has left its last lockspace.
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGTERM)
-            time.sleep(LOOK_S)
         if used := dlm.lockspaces():
             raise AgentFailure(f"the kernel still uses these lockspaces: {', '.join(used)}")
         if pid is None:

@@ -40,6 +40,7 @@ from agents.common.process import cpu_weight
 from agents.common.process.config_option import config_option
 from agents.common.process.journalstream import is_journal
 from agents.common.process.realtime import PRIORITY, RESTART_PRIORITY, raise_priority
+from agents.common.process.waiting import poll
 from crm.config.resolved import Kept, write_file
 from crm.daemon.base.corosync_unit import follow_corosync
 
@@ -396,16 +397,11 @@ def _validate(config: str) -> str:
 def lock(run_dir: str) -> int:
     """Make sure that this is the node's only vigild. Wait for another one to end, and raise Fatal if it does not."""
     descriptor = os.open(os.path.join(run_dir, "vigild.lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)  # noqa: PTH118
-    until = time.monotonic() + LOCK_WAIT_S
-    while True:
-        try:
+    for _ in poll(LOCK_WAIT_S, 0.1):
+        with contextlib.suppress(BlockingIOError):
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            if time.monotonic() > until:
-                raise Fatal(f"another vigild is at work in {run_dir}") from None
-            time.sleep(0.1)
-        else:
             return descriptor
+    raise Fatal(f"another vigild is at work in {run_dir}")
 
 
 def main(argv: list[str] | None = None) -> int:

@@ -18,6 +18,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from agents.common.process.waiting import poll
 from fencing.poison.disk import Disk, DiskError
 from fencing.poison.layout import Mail, Message, Sign, State, clean_name
 from fencing.poison.times import Times
@@ -101,14 +102,12 @@ def kill(
 
 def answered(sent: Sequence[Sent], within_s: float) -> bool:
     """Return whether the node's watcher has read a message, on any disk. Only Vigil's watcher answers, not SBD's."""
-    patience = time.monotonic() + within_s
-    while time.monotonic() < patience:
+    for _ in poll(within_s, 0.1):
         for each in sent:
             with Disk(each.disk) as disk:
                 entry = next((entry for entry in disk.entries() if entry.index == each.slot), None)
             if entry is not None and entry.slot.sign.seen == each.mail.number:
                 return True
-        time.sleep(0.1)
     return False
 
 

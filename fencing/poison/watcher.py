@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.process.realtime import harden
+from agents.common.process.waiting import poll
 from fencing.poison import times as timing
 from fencing.poison.disk import Disk, DiskError, update_slot
 from fencing.poison.layout import Mail, Message, Sign, Slot, State, clean_name
@@ -294,9 +295,8 @@ class Watcher:
         Raise DiskError if the others do not appear in time. The service manager then tries again, since storage may
         start later than this node.
         """
-        patience = time.monotonic() + self._settings.wait_s
         found: dict[str, Disk] = {}
-        while True:
+        for _ in poll(self._settings.wait_s, REOPEN_S):
             missing = ""
             for path in self._settings.disks:
                 if path not in found:
@@ -306,11 +306,9 @@ class Watcher:
                         missing = str(error)
             if len(found) == len(self._settings.disks):
                 return list(found.values())
-            if time.monotonic() >= patience:
-                if len(found) >= TO_WRITE[len(self._settings.disks)]:
-                    return list(found.values())
-                raise DiskError(missing)
-            time.sleep(REOPEN_S)
+        if len(found) < TO_WRITE[len(self._settings.disks)]:
+            raise DiskError(missing)
+        return list(found.values())
 
     def _clear(self, disks: list[Disk], slots: dict[str, int], life: int) -> tuple[int, dict[str, Mail]]:
         """Empty this node's mailboxes.

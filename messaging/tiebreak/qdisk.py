@@ -19,7 +19,6 @@ import logging
 import mmap
 import os
 import stat
-import time
 import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -30,6 +29,7 @@ from agents.common.linux import presence
 from agents.common.linux.devices import leads_elsewhere
 from agents.common.process.clock import now_ms
 from agents.common.process.disk_thread import DiskThread, result_of
+from agents.common.process.waiting import wait_until
 from messaging.config import MessagingConfig
 from messaging.errors import SetupError
 from messaging.tiebreak import Surroundings, Tell
@@ -166,12 +166,7 @@ def _is_written(disk: Disk, before: Sequence[bytes]) -> bool:
     """Return whether a node is using the disk. If the disk has states of nodes, watch it for `IN_USE_S`."""
     if all(block == EMPTY for block in before[1:]):
         return False
-    deadline = time.monotonic() + IN_USE_S
-    while time.monotonic() < deadline:
-        time.sleep(IN_USE_S / 10)
-        if list(disk.read(0, BLOCKS)) != list(before):
-            return True
-    return False
+    return wait_until(lambda: list(disk.read(0, BLOCKS)) != list(before), IN_USE_S, IN_USE_S / 10)
 
 
 def read_label(disk: Disk, cluster: str, label: str) -> Label:

@@ -13,6 +13,7 @@ from typing import Any, Final
 from agents.common.code_root import CODE_ROOT
 from agents.common.linux import presence
 from agents.common.process import imports
+from agents.common.process.waiting import poll
 from agents.network.director import kernel
 from agents.network.director.balancer import DAMAGED, Balancer, Plan, differing
 from agents.network.director.checks import Check, Kind, dns_query, status_codes
@@ -276,15 +277,13 @@ class Director(Agent):
 
     def _compared(self) -> Report:
         """Return the balancer's report when the kernel agrees with it. Raise AgentFailure if no repair comes."""
-        deadline = time.monotonic() + (0 if self.ocf_action == "stop" else min(REPAIR_S, self.timeout_s / 4))
-        while not is_stale(self.state_file):
+        for _ in poll(0 if self.ocf_action == "stop" else min(REPAIR_S, self.timeout_s / 4), LOOK_S):
+            if is_stale(self.state_file):
+                raise AgentFailure(f"the balancer has done nothing for {STALE_S} s")
             report = Report.read(self.state_file)
             if not (problem := report.problem or self._difference(report)):
                 return report
-            if time.monotonic() >= deadline:
-                raise AgentFailure(problem)
-            time.sleep(LOOK_S)
-        raise AgentFailure(f"the balancer has done nothing for {STALE_S} s")
+        raise AgentFailure(problem)
 
     def _difference(self, report: Report) -> str:
         try:

@@ -2,13 +2,13 @@
 
 import hashlib
 import sys
-import time
 from contextlib import suppress
 from typing import ClassVar, Final
 
 from agents.common.formats.name_attribute import NAME_ATTRIBUTE, Verdict
 from agents.common.ipc.client import Client
 from agents.common.ipc.errors import ApiError
+from agents.common.process.waiting import wait_until
 from agents.network.background import Background
 from agents.network.names.rules import CHECK_S
 from agents.network.names.settings import MAX_TTL_S, TTL_S, Settings
@@ -58,9 +58,7 @@ class DNSName(Agent):
     def start(self) -> None:
         self.report(None)  # That of an earlier stay must not confirm this one.
         self._begin()
-        deadline = time.monotonic() + min(SETTLE_S, self.timeout_s / 4)
-        while not self._has_arrived() and time.monotonic() < deadline:
-            time.sleep(LOOK_S)
+        wait_until(self._has_arrived, min(SETTLE_S, self.timeout_s / 4), LOOK_S)
 
     def stop(self) -> None:
         self.process.stop()

@@ -14,10 +14,11 @@ from typing import Final
 from agents.common.formats import routing_attributes
 from agents.common.formats.routing_attributes import Address, Neighbour
 from agents.common.net import health_check
+from agents.common.process.waiting import wait_until
 from agents.network.director.report import Report, is_stale
 from agents.network.routing import daemons, forwarding_test, interfaces, route_preference
 from agents.network.routing.attributes import Attributes
-from agents.network.routing.base_agent import ROUND_S, BaseAgent, load, recent, save, wait_for
+from agents.network.routing.base_agent import LOOK_S, ROUND_S, BaseAgent, load, recent, save
 from agents.network.routing.damping import Damping
 from agents.sdk import AgentFailure, Daemon, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.agent import meta
@@ -135,7 +136,7 @@ class RoutedAddress(BaseAgent):
         )
         claim.renew(0)
         if recent(ranked):
-            wait_for(lambda: load(ranked).get("ranks", {}).get(str(self.address)) == claim.rank, RANK_S)
+            wait_until(lambda: load(ranked).get("ranks", {}).get(str(self.address)) == claim.rank, RANK_S, LOOK_S)
         return claim
 
     def _problem(self) -> str:

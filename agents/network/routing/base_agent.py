@@ -4,7 +4,6 @@ import json
 import os
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
@@ -54,12 +53,6 @@ class BaseAgent(Agent):
         if not recent(self.file("state")):
             raise AgentFailure(f"its process has done nothing for {STALE_S} s")
         return State.RUNNING
-
-
-def wait_for(condition: Callable[[], bool], limit_s: float) -> None:
-    deadline = time.monotonic() + limit_s
-    while not condition() and time.monotonic() < deadline:
-        time.sleep(LOOK_S)
 
 
 def save(path: Path, **values: object) -> None:

@@ -13,9 +13,10 @@ from typing import Final
 
 from agents.common.formats import routing_attributes
 from agents.common.formats.routing_attributes import CHOICES, Address, Neighbour, Peering
+from agents.common.process.waiting import wait_until
 from agents.network.routing import bird_config, daemons, interfaces, route_preference
 from agents.network.routing.attributes import Attributes
-from agents.network.routing.base_agent import ROUND_S, STALE_S, BaseAgent, load, recent, save, wait_for
+from agents.network.routing.base_agent import LOOK_S, ROUND_S, STALE_S, BaseAgent, load, recent, save
 from agents.network.routing.own_bird import OwnBird, conflict
 from agents.sdk import AgentFailure, Misconfigured, NotInstalled, State, parameter
 from agents.sdk.agent import meta
@@ -132,7 +133,7 @@ class Routing(BaseAgent):
 
     def _rest(self, held: dict[Address, int]) -> None:
         """Wait for the next round. An address that has just come waits for its rank, so that ends the rest."""
-        wait_for(lambda: route_preference.read(self.shared("ranks")) != held, ROUND_S)
+        wait_until(lambda: route_preference.read(self.shared("ranks")) != held, ROUND_S, LOOK_S)
 
     def _sessions(self, peering: Peering, neighbours: list[Neighbour]) -> dict[Neighbour, str]:
         """Return the state of each session. A distant router that the daemon does not know belongs to other nodes."""

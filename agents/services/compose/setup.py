@@ -6,7 +6,6 @@ import os
 import pwd
 import shutil
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.common.linux import durable, presence
+from agents.common.process.waiting import poll
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
@@ -228,15 +228,15 @@ def _write_record(name: str, node: str) -> None:
 
 def fetch(order: Order) -> None:
     """Return when this node has all images of the other one."""
-    exchange, end_s = Exchange(Settings.load(order.name)), time.monotonic() + FIRST_ANSWER_S
-    while True:
+    exchange = Exchange(Settings.load(order.name))
+    for _ in poll(FIRST_ANSWER_S, starting.LOOK_S):
         try:
             wanted = exchange.ask_wanted()
             break
         except OSError as error:
-            if time.monotonic() >= end_s:
-                raise StepError(f"{error}; open that port in both firewalls") from None
-            time.sleep(starting.LOOK_S)
+            problem = f"{error}; open that port in both firewalls"
+    else:
+        raise StepError(problem)
     if not wanted:
         raise StepError(f"{order.home} no longer has the data of {order.name}")
     for image, why in exchange.fetch(wanted).items():

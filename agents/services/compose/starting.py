@@ -22,6 +22,7 @@ from typing import Final
 
 from agents.common.foreign_text import command_line
 from agents.common.linux import durable, presence
+from agents.common.process.waiting import poll
 from agents.common.secrecy import covered
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.host import StepError
@@ -64,12 +65,12 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S
     with ExitStack() as names:
         by_id = {each: found.images[each][1] for each in services if not _give_name(names, config, found, each)}
         _bring_up(found, services, by_id, end_s)
-    while waiting := list(_list_unready(name, services)):
-        if time.monotonic() >= end_s:
-            raise StepError(
-                f"the health check of {waiting[0]} has not passed; see:  {command_line(('docker', 'logs', waiting[0]))}"
-            )
-        time.sleep(LOOK_S)
+    for _ in poll(end_s - time.monotonic(), LOOK_S):
+        if not (waiting := list(_list_unready(name, services))):
+            return
+    raise StepError(
+        f"the health check of {waiting[0]} has not passed; see:  {command_line(('docker', 'logs', waiting[0]))}"
+    )
 
 
 def _updated(now: Record, used: Record) -> dict[str, Sequence[str]]:
@@ -147,16 +148,16 @@ def _bring_up(found: Record, services: Sequence[str], by_id: Mapping[str, str], 
     facts.RUN.mkdir(0o700, exist_ok=True)
     durable.write(override, json.dumps({"services": {each: {"image": image} for each, image in by_id.items()}}))
     words = ("up", "--detach", "--pull", "never", "--no-build", "--no-deps", "--", *services)
-    while True:
+    for left_s in poll(end_s - time.monotonic(), LOOK_S):
         try:
-            found.invocation.run(*words, more=[str(override)] * bool(by_id), limit_s=max(end_s - time.monotonic(), 1))
-        except StepError:
-            # Compose gives up on an unhealthy dependency, but a database may still be recovering from a crash.
-            if time.monotonic() >= end_s or "unhealthy" not in _list_unready(name, services).values():
-                raise
-            time.sleep(LOOK_S)
-        else:
+            found.invocation.run(*words, more=[str(override)] * bool(by_id), limit_s=max(left_s, 1))
             return
+        except StepError as error:
+            failure = error
+        # Compose gives up on an unhealthy dependency, but a database may still be recovering from a crash.
+        if time.monotonic() >= end_s or "unhealthy" not in _list_unready(name, services).values():
+            break
+    raise failure
 
 
 def _list_unready(name: str, services: Sequence[str]) -> dict[str, str]:

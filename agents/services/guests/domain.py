@@ -7,13 +7,13 @@ own restart. If that file says nothing known, the machine counts as running.
 import os
 import signal
 import socket
-import time
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
+from agents.common.process.waiting import poll
 from agents.services.guests.programs import ANSWER_S
 
 RUN: Final = Path("/run/libvirt/qemu")
@@ -78,12 +78,9 @@ class Domain:
         return next((int(each) for each in candidates if mark in _read(Path("/proc", each, "cmdline"))), 0)
 
     def phase(self) -> Phase:
-        deadline = time.monotonic() + ANSWER_S
-        # At the beginning and the end of a process, the file lags behind.
-        while (
-            (status := self._status()).get("state") in (None, "shutoff") and self.pid() and time.monotonic() < deadline
-        ):
-            time.sleep(LOOK_S)
+        for _ in poll(ANSWER_S, LOOK_S):  # At the beginning and the end of a process, the file lags behind.
+            if (status := self._status()).get("state") not in (None, "shutoff") or not self.pid():
+                break
         return phase_in(status) if self.pid() else Phase.OFF
 
     def press_power_button(self) -> None:

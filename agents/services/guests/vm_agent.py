@@ -12,6 +12,7 @@ from typing import ClassVar, Final
 
 from agents.common.foreign_text import command_line
 from agents.common.linux import presence
+from agents.common.process.waiting import poll
 from agents.sdk import Agent, AgentFailure, State, parameter
 from agents.sdk.agent import cluster_tool, meta
 from agents.sdk.errors import say_reason
@@ -68,12 +69,12 @@ class VirtualMachine(Agent):
 
     def stop(self) -> None:
         domain, press_at = Domain(self.name), time.monotonic()
-        deadline = press_at + self.timeout_s * SHUTDOWN_SHARE
-        while domain.phase().can_shut_down and time.monotonic() < deadline:
+        for left_s in poll(self.timeout_s * SHUTDOWN_SHARE, LOOK_S):
+            if not (left_s and domain.phase().can_shut_down):
+                break
             if time.monotonic() >= press_at:
                 self._ask_to_shut_down(domain)
                 press_at = time.monotonic() + PRESS_AGAIN_S
-            time.sleep(LOOK_S)
         if domain.pid():
             self.log("the guest has not shut down, so it is switched off", "WARNING")
             with suppress(AgentFailure):

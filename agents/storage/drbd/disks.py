@@ -11,7 +11,6 @@ import re
 import shutil
 import stat
 import struct
-import time
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +18,7 @@ from typing import Final
 
 from agents.common.linux import durable, presence
 from agents.common.process import programs
+from agents.common.process.waiting import poll
 from agents.runner.host import StepError, run
 from agents.storage.drbd import mounts, records, settings
 from agents.storage.drbd.facts import MIB, Room, Volume, clearing
@@ -132,15 +132,13 @@ def enlarge(volume: Volume, size_bytes: int) -> None:
 
 def join(volume: Volume) -> None:
     """Wait for the peer. Two new disks are full of zeros, so they need no first synchronisation."""
-    deadline = time.monotonic() + CONNECT_S
-    while (states := run("drbdadm", "dstate", volume.resource)) != "UpToDate/UpToDate":
+    for _ in poll(CONNECT_S, 0.5):
+        if (states := run("drbdadm", "dstate", volume.resource)) == "UpToDate/UpToDate":
+            return
         link = run("drbdadm", "cstate", volume.resource)
-        if time.monotonic() > deadline:
-            raise StepError(f"DRBD does not get ready ({link}, {states}); dmesg says why")
         if (link, states) == ("Connected", "Inconsistent/Inconsistent"):
             run("drbdadm", "new-current-uuid", "--clear-bitmap", f"{volume.resource}/0")
-        else:
-            time.sleep(0.5)
+    raise StepError(f"DRBD does not get ready ({link}, {states}); dmesg says why")
 
 
 def make_file_system(volume: Volume) -> None:

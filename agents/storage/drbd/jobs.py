@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from agents.common.linux import durable
+from agents.common.process.waiting import wait_until
 from agents.common.secrecy import covered
 from agents.runner.host import StepError
 from agents.storage.drbd import records
@@ -60,11 +61,8 @@ def start(name: str, work: Callable[[Tell], object]) -> Progress:
 
 
 def progress(name: str) -> Progress:
-    deadline = time.monotonic() + PATIENCE_S
     with _lock_file(name) as lock:
-        while not (is_free := _locks(lock)) and time.monotonic() < deadline:
-            time.sleep(_LOOK_AGAIN_S)
-        if is_free:
+        if is_free := wait_until(lambda: _locks(lock), PATIENCE_S, _LOOK_AGAIN_S):
             lock.truncate(0)
         found = Progress()
         with suppress(FileNotFoundError):

@@ -13,6 +13,7 @@ from typing import Final
 
 from agents.common.linux import presence
 from agents.common.linux.drbd_events import Events
+from agents.common.process.waiting import wait_until
 from agents.runner.host import StepError, run
 from agents.storage.drbd import content, disks, file_system, lost_file, mounts, records
 from agents.storage.drbd.facts import Gauge, Order, Room, Volume, with_metadata
@@ -56,11 +57,8 @@ def grow(order: Order, _: Tell) -> None:
     volume = records.need(order.name).volume
     content.enter(order.name)
     run("drbdadm", "resize", volume.resource)
-    deadline = time.monotonic() + RESIZE_S
-    while with_metadata(_device_bytes(volume)) < order.size_bytes:
-        if time.monotonic() > deadline:
-            raise StepError("DRBD has not taken the new size; dmesg says why")
-        time.sleep(_LOOK_AGAIN_S)
+    if not wait_until(lambda: with_metadata(_device_bytes(volume)) >= order.size_bytes, RESIZE_S, _LOOK_AGAIN_S):
+        raise StepError("DRBD has not taken the new size; dmesg says why")
     run("resize2fs", volume.device)
 
 

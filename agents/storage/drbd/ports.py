@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
+from agents.common.process.waiting import poll
 from agents.runner.host import StepError, run
 
 LISTEN_S: Final = 120
@@ -82,9 +83,10 @@ def is_filtered(address: str, port: int) -> bool:
 
 def _still_sends(address: str, port: int) -> bool:
     """Return whether more data arrive. The connection to a node without power stays established for a while."""
-    before, deadline = _received(address, port), time.monotonic() + PING_S
-    while (now := _received(address, port)) == before and now and time.monotonic() < deadline:
-        time.sleep(_LOOK_AGAIN_S)
+    before = _received(address, port)
+    for _ in poll(PING_S, _LOOK_AGAIN_S):
+        if (now := _received(address, port)) != before or not now:
+            break
     return sum(now) > sum(before)
 
 

@@ -11,6 +11,7 @@ from contextlib import ExitStack, closing, suppress
 from typing import Any, Final
 
 from agents.checks.step_program import serve
+from agents.common.process.waiting import poll
 from agents.sdk import AgentFailure
 from agents.storage.mirror import kept_files, restoring
 from agents.storage.mirror.agent import Folders
@@ -67,8 +68,8 @@ class Step:
 
     def _connect(self, node: str) -> Link:
         context, port = self._certificates.context(server=False), self._given.port
-        deadline, problem = time.monotonic() + MEET_S, ""
-        while time.monotonic() < deadline:
+        problem = ""
+        for _ in poll(MEET_S, RETRY_S):
             for host in self._members.hosts_of(node):
                 family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
                 link = Link(socket.socket(family), context)
@@ -80,7 +81,6 @@ class Step:
                     problem = error.strerror or str(error)
                 else:
                     return link
-            time.sleep(RETRY_S)
         raise OSError(f"no connection to TCP port {port} of {node}: {problem}")
 
     def _accept(self, node: str) -> Link:

@@ -26,6 +26,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final, Self
 
+from agents.common.process.waiting import poll
 from agents.runner.core import Runner
 from agents.runner.paths import AgentPaths
 from agents.runner.running import RunningAgents
@@ -221,10 +222,10 @@ class Sandbox:
 
     def settled(self, wait_s: float | None = None) -> frozenset[int]:
         """Return the processes that keep running. Helpers in the background get `wait_s` or `SETTLE_S` to finish."""
-        deadline, found = time.monotonic() + (wait_s or SETTLE_S), self.processes()
-        while found and time.monotonic() < deadline:
-            time.sleep(SAMPLE_S / 5)
-            found &= self.processes()
+        found = self.processes()
+        for _ in poll(wait_s or SETTLE_S, SAMPLE_S / 5):
+            if not (found := found and found & self.processes()):
+                break
         return found
 
     def helpers(self) -> frozenset[int]:

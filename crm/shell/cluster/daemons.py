@@ -5,12 +5,12 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from agents.common.ipc.errors import ApiError
+from agents.common.process.waiting import poll
 from crm.api.status_answer import StatusAnswer
 from crm.health.self_check.processes import by_name, is_daemon, lack_vigild
 from crm.shell.cluster import service
@@ -38,8 +38,9 @@ def bring_up(shell: Shell, config: str) -> None:
     else:
         log, process = _start_process(config)
         words = partial(_last_words, log)
-    deadline = time.monotonic() + START_LIMIT_S
-    while not answers(session) or lack_vigild(run_dir):
+    for _ in poll(START_LIMIT_S, POLL_S):
+        if answers(session) and not lack_vigild(run_dir):
+            return
         state = service.state() if process is None else ""
         if state == "inactive":
             service.start()  # systemd may have counted the previous process as running. It has ended since.
@@ -47,9 +48,7 @@ def bring_up(shell: Shell, config: str) -> None:
             raise ShellError(f"the daemons cannot start; see {log}", words())
         if process is not None and process.poll() is not None:
             raise ShellError(f"vigild ended with code {process.returncode}; see {log}", words())
-        if time.monotonic() > deadline:
-            raise ShellError(f"the daemons do not answer within {START_LIMIT_S:.0f} s; see {log}", words())
-        time.sleep(POLL_S)
+    raise ShellError(f"the daemons do not answer within {START_LIMIT_S:.0f} s; see {log}", words())
 
 
 def run_dir_of(shell: Shell, config: str) -> str | None:
@@ -134,14 +133,12 @@ def await_answer(session: LiveSession, processes: list[int]) -> bool:
 
     Daemons that do not answer may be starting as well as ending, for example right after the boot.
     """
-    deadline = time.monotonic() + START_LIMIT_S
-    while not answers(session):
+    for _ in poll(START_LIMIT_S, POLL_S):
+        if answers(session):
+            return True
         if not any(map(is_daemon, processes)):
             return False
-        if time.monotonic() > deadline:
-            raise ShellError("the daemons of this node run, but do not answer; to end them:  systemctl stop vigild")
-        time.sleep(POLL_S)
-    return True
+    raise ShellError("the daemons of this node run, but do not answer; to end them:  systemctl stop vigild")
 
 
 def await_end(processes: list[int]) -> None:
@@ -149,9 +146,8 @@ def await_end(processes: list[int]) -> None:
 
     `systemctl start` does nothing while the service is still active.
     """
-    deadline = time.monotonic() + STOP_LIMIT_S
     managed = service.owns(processes)
-    while any(map(is_daemon, processes)) or (managed and service.is_active()):
-        if time.monotonic() > deadline:
-            raise ShellError(f"the daemons of this node have not ended within {STOP_LIMIT_S:.0f} s")
-        time.sleep(POLL_S)
+    for _ in poll(STOP_LIMIT_S, POLL_S):
+        if not any(map(is_daemon, processes)) and not (managed and service.is_active()):
+            return
+    raise ShellError(f"the daemons of this node have not ended within {STOP_LIMIT_S:.0f} s")

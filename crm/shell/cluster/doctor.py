@@ -7,10 +7,10 @@ for each link, and one sentence with the remedy for each finding that needs acti
 
 import asyncio
 import socket
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from agents.common.process.waiting import poll
 from crm.config.addresses import ip_address
 from crm.shell.cluster.links import table
 from crm.shell.session import LiveSession, ShellError
@@ -28,14 +28,11 @@ _WAYS: Final = ("unicast", "multicast", "broadcast")
 def by_daemon(session: LiveSession) -> dict[str, Any]:
     """Let the running daemons test the network, and return their findings. Raise ShellError after `LIMIT_S` seconds."""
     session.call("links.try")
-    deadline = time.monotonic() + LIMIT_S
-    while True:
+    for _ in poll(LIMIT_S, POLL_S):
         answer: dict[str, Any] = session.call("messaging.query", name="doctor")
         if not answer.get("busy"):
             return answer
-        if time.monotonic() > deadline:
-            raise ShellError(f"trying the network has not ended within {LIMIT_S:.0f} s")
-        time.sleep(POLL_S)
+    raise ShellError(f"trying the network has not ended within {LIMIT_S:.0f} s")
 
 
 def alone(config: str, seconds: float, say: Callable[[str], None]) -> dict[str, Any]:

@@ -1,10 +1,10 @@
 """Describe the state of the links for `crm cluster links`, and the progress of a key rotation for `crm cluster
 rotate-key`."""
 
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from agents.common.process.waiting import poll
 from crm.shell.session import LiveSession, ShellError
 from messaging.links.silent_links import silent_links as silent_links
 
@@ -97,8 +97,7 @@ def follow_rotation(session: LiveSession) -> Iterator[str]:
     """Start a rotation of the key, and yield a line for each step. Raise ShellError if it does not finish."""
     run = session.call("keys.rotate").get("run")
     told = ""
-    deadline = time.monotonic() + ROTATION_LIMIT_S
-    while time.monotonic() < deadline:
+    for _ in poll(ROTATION_LIMIT_S, POLL_S):
         answer: dict[str, Any] = session.call("messaging.query", name="keys")
         if answer.get("run") != run:
             raise ShellError("the messaging daemon of this node was started again meanwhile; run it again")
@@ -109,5 +108,4 @@ def follow_rotation(session: LiveSession) -> Iterator[str]:
             yield (told := text)
         if answer.get("step") == "done":
             return
-        time.sleep(POLL_S)
     raise ShellError(f"it has not ended within {ROTATION_LIMIT_S:.0f} s: {told}")

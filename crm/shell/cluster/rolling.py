@@ -28,6 +28,7 @@ import typer
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.process import programs
+from agents.common.process.waiting import poll
 from crm.admin.verbs.target import edit
 from crm.api.status_answer import StatusAnswer
 from crm.cib.records import updates
@@ -206,8 +207,7 @@ def _await_member(session: LiveSession, limit_s: int) -> None:
 
 def _holds(session: LiveSession, condition: Callable[[], bool], limit_s: int) -> bool:
     """Return whether the condition holds within the limit. The update may restart this node's daemons meanwhile."""
-    deadline = time.monotonic() + limit_s
-    while True:
+    for _ in poll(limit_s, POLL_S):
         try:
             if condition():
                 return True
@@ -215,9 +215,7 @@ def _holds(session: LiveSession, condition: Callable[[], bool], limit_s: int) ->
             if error.code not in _REPEATED:
                 raise
             session.close()
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(POLL_S)
+    return False
 
 
 def read_progress(place: Path) -> Progress:
@@ -363,13 +361,13 @@ class Worker:
     def _troubles(self) -> tuple[str, ...]:
         """Return the obstacles that are left when the cluster has come to rest."""
         session = self._shell.live
-        deadline = time.monotonic() + min(SETTLE_S, self._timeout_s)
-        while reactions := {each.row.update for each in updating.obstacles(show.get(session))}:
+        for _ in poll(min(SETTLE_S, self._timeout_s), POLL_S):
+            if not (reactions := {each.row.update for each in updating.obstacles(show.get(session))}):
+                return ()
             # An idle cluster may still wait for an agent that elects a primary in its next monitor.
-            if reactions != {InUpdate.WAITS} or time.monotonic() >= deadline:
-                return problems(session)
-            time.sleep(POLL_S)
-        return ()
+            if reactions != {InUpdate.WAITS}:
+                break
+        return problems(session)
 
     def _await_inspections(self) -> None:
         """Wait until the cluster has checked what the update has done to the last node. A slow check is no problem."""

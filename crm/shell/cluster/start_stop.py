@@ -2,11 +2,11 @@
 node's daemons.
 """
 
-import time
 from typing import Annotated
 
 import typer
 
+from agents.common.process.waiting import wait_until
 from crm.api.status_answer import StatusAnswer
 from crm.health.self_check.processes import lack_vigild
 from crm.shell.cluster import service
@@ -163,14 +163,9 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
     if not is_leaving(session) and not _ask_to_leave(shell, force=force):
         return False
     shell.warn("leaving: waiting for the resources of this node to move...")
-    deadline = time.monotonic() + STOP_LIMIT_S
     with advising(shell, f"this node goes on leaving. To bring it back:  {program()} cluster start"):
-        while answers(session):
-            if time.monotonic() > deadline:
-                raise ShellError(
-                    f"this node has not left within {STOP_LIMIT_S:.0f} s; crm status says what it waits for"
-                )
-            time.sleep(POLL_S * 4)
+        if not wait_until(lambda: not answers(session), STOP_LIMIT_S, POLL_S * 4):
+            raise ShellError(f"this node has not left within {STOP_LIMIT_S:.0f} s; crm status says what it waits for")
         end_without_vigild(shell.run_dir)
         await_end(processes)
     shell.say("this node has left the cluster")
@@ -203,11 +198,8 @@ def wait_for_startup(
     """Wait until the daemons of this node answer. For scripts that have just started them."""
     shell = shell_of(context)
     session = LiveSession(run_dir_of(shell, config))
-    deadline = time.monotonic() + timeout_s
-    while not answers(session):
-        if time.monotonic() > deadline:
-            raise ShellError(f"the daemons of this node do not answer after {timeout_s} s")
-        time.sleep(POLL_S * 4)
+    if not wait_until(lambda: answers(session), timeout_s, POLL_S * 4):
+        raise ShellError(f"the daemons of this node do not answer after {timeout_s} s")
     shell.say("the daemons of this node are running")
 
 
@@ -221,9 +213,7 @@ def wait(
     A service that is down then gives a warning. For an exit code, use crm cluster health.
     """
     shell = shell_of(context)
-    deadline = time.monotonic() + min(timeout_s, START_LIMIT_S)
-    while not answers(shell.live) and are_started(shell.run_dir) and time.monotonic() < deadline:
-        time.sleep(POLL_S * 4)
+    wait_until(lambda: answers(shell.live) or not are_started(shell.run_dir), min(timeout_s, START_LIMIT_S), POLL_S * 4)
     wait_idle(shell.live, timeout_s * 1000)
     for each in outcome.outages(shell.live.target):
         shell.warn(f"warning: {each.cause}")

@@ -4,9 +4,9 @@ All services stop in their order while all nodes are members. Then the nodes lea
 fenced. The services stay stopped (`stop-all-resources`) until `start --all` finds all nodes online again.
 """
 
-import time
 from typing import Final
 
+from agents.common.process.waiting import poll
 from crm.admin.verbs import attributes
 from crm.api.status_answer import StatusAnswer
 from crm.shell.cluster import daemons, service
@@ -81,15 +81,15 @@ def start(shell: Shell, config: str) -> None:
     for node, said in failed.items():
         shell.warn(f"{node} could not be started from here: {said}")
     wanted = {host.node for host in others}
-    deadline = time.monotonic() + TOGETHER_S
-    while missing := wanted - _online(shell):
-        if time.monotonic() > deadline:
-            raise ShellError(
-                f"not here after {TOGETHER_S:.0f} s: {', '.join(sorted(missing))}. The services wait; "
-                f"to start them without these nodes: "
-                f"{program()} configure property {OPTION}=false"
-            )
-        time.sleep(POLL_S)
+    for _ in poll(TOGETHER_S, POLL_S):
+        if not (missing := wanted - _online(shell)):
+            break
+    else:
+        raise ShellError(
+            f"not here after {TOGETHER_S:.0f} s: {', '.join(sorted(missing))}. The services wait; "
+            f"to start them without these nodes: "
+            f"{program()} configure property {OPTION}=false"
+        )
     change = review(StartAll(), shell.live.target)
     StartAll().run(shell.live.target, ANYBODY)
     wait_idle(shell.live, int(LIMIT_S * 1000))

@@ -1,12 +1,12 @@
 """Implement `crm cluster quorum` and `expected-votes`: show the votes, predict the quorum after failures, and let the
 administrator override it."""
 
-import time
 from dataclasses import replace
 from typing import Annotated, Any, Final
 
 import typer
 
+from agents.common.process.waiting import poll
 from crm.api.status_answer import StatusAnswer
 from crm.shell import for_programs
 from crm.shell.cluster.level import MARKS, app
@@ -128,10 +128,9 @@ def _unblock(shell: Shell) -> list[str]:
     ):
         raise ShellError("nothing was changed")
     after = apply(UnblockQuorum(), shell.live, EVERYTHING)
-    deadline = time.monotonic() + AGREED_S
-    while not after.quorate and time.monotonic() < deadline:  # The members first have to agree on a new view.
-        time.sleep(POLL_S)
-        after = votes.state(shell.live)
+    for _ in poll(AGREED_S, POLL_S):  # The members first have to agree on a new view.
+        if after.quorate or (after := votes.state(shell.live)).quorate:
+            break
     _confirm_off(shell, absent)
     return [f"{'quorate' if after.quorate else 'NOT quorate'}: {after.reason}"]
 

@@ -18,6 +18,7 @@ from typing import Any
 
 from agents.common.ipc.errors import ApiError
 from agents.common.process import programs
+from agents.common.process.waiting import poll, wait_until
 from crm.api.client import Client
 from crm.shell.lab import browser, isolation, layout, systemd_init
 from crm.shell.lab.client import ask
@@ -233,11 +234,8 @@ def _end(pid: int) -> None:
                 os.kill(pid, number)
             except ProcessLookupError:
                 return
-        deadline = time.monotonic() + limit_s
-        while time.monotonic() < deadline:
-            if not _words(pid):
-                return
-            time.sleep(POLL_S)
+        if wait_until(lambda: not _words(pid), limit_s, POLL_S):
+            return
     raise LabError(f"the keeper (pid {pid}) did not end")
 
 
@@ -320,13 +318,9 @@ def view_at(lab: Lab, node: str) -> str:
 
 def wait_for(condition: Callable[[], bool], limit_s: float, what: str) -> float:
     """Wait until `condition()` holds, and return the seconds that it took. Raise LabError after `limit_s`."""
-    began = looked = time.monotonic()
-    while not condition():
-        now = time.monotonic()
-        if now - began > limit_s:
-            raise LabError(f"{what}: not within {limit_s:.0f} s")
-        time.sleep(pause_s(now - began, now - looked))
-        looked = time.monotonic()
+    began = time.monotonic()
+    if not any(condition() for _ in poll(limit_s, pause_s)):
+        raise LabError(f"{what}: not within {limit_s:.0f} s")
     return time.monotonic() - began
 
 

@@ -20,6 +20,7 @@ from lxml import etree
 from agents.checks import duplicate_address
 from agents.common.net import local_addresses
 from agents.common.net.local_addresses import Address
+from agents.common.process.waiting import poll, wait_until
 from agents.network.vrrp import handover, listener, settings
 from agents.network.vrrp.router import BANNED, BESIDE_KEEPALIVED
 from agents.runner.host import StepError
@@ -125,7 +126,7 @@ def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
         _block_keepalived()
         process.kill(speakers.virtual_macs(made.cib, node), running.table if running else dump.USUAL_TABLE)
     process.end_deciding()
-    _until(lambda: not _states(shell, node) & set(BESIDE_KEEPALIVED), START_LIMIT_S)
+    wait_until(lambda: not _states(shell, node) & set(BESIDE_KEEPALIVED), START_LIMIT_S, POLL_S)
     _verify(shell, made, config, agreed)
     shell.say(f"{node} runs Vigil, and has {', '.join(made.held(node)) or 'no service address'}")
     _finish(shell, made, node)
@@ -198,8 +199,8 @@ def _verdicts(shell: Shell, node: str) -> list[Verdict]:
 
 def _agree(shell: Shell, made: _Import, config: configuration.Config) -> list[Verdict]:
     """Return Vigil's verdicts once they agree with keepalived. Otherwise stop Vigil, and raise ShellError."""
-    node, deadline = config.node.name, time.monotonic() + AGREE_LIMIT_S
-    while True:
+    node = config.node.name
+    for left_s in poll(AGREE_LIMIT_S, POLL_S):
         wait_idle(shell.live)
         verdicts = _verdicts(shell, node)
         running, doubts = _ask([each.unit for each in verdicts])
@@ -207,10 +208,9 @@ def _agree(shell: Shell, made: _Import, config: configuration.Config) -> list[Ve
         if running is not None:
             doubts += (text for each in verdicts for text in agreement.other_results(each, running))
             roles += (text for each in verdicts for text in agreement.other_roles(each, running))
-        if not (roles or doubts) or time.monotonic() > deadline:
+        if not (roles or doubts) or not left_s:
             break
         _follow([each.unit for each in verdicts], running)
-        time.sleep(POLL_S)
     if not roles and (shell.force or not doubts):
         _accept(shell, doubts)
         return verdicts if running is not None else []
@@ -242,8 +242,10 @@ def _verify(shell: Shell, made: _Import, config: configuration.Config, agreed: S
 
     if not agreed:
         return
-    _until(lambda: bool(changes()), min(SETTLE_LIMIT_S, agreement.settling_ms(made.cib, node, agreed) / 1000))
-    if _until(lambda: not changes(), MOVE_LIMIT_S / 2) or not (found := changes()):
+    wait_until(
+        lambda: bool(changes()), min(SETTLE_LIMIT_S, agreement.settling_ms(made.cib, node, agreed) / 1000), POLL_S
+    )
+    if wait_until(lambda: not changes(), MOVE_LIMIT_S / 2, POLL_S) or not (found := changes()):
         return
     if shell.force:
         _accept(shell, found)
@@ -256,7 +258,7 @@ def _verify(shell: Shell, made: _Import, config: configuration.Config, agreed: S
 
 
 def _finish(shell: Shell, made: _Import, node: str) -> None:
-    _until(lambda: node in _online(shell), START_LIMIT_S)
+    wait_until(lambda: node in _online(shell), START_LIMIT_S, POLL_S)
     wait_idle(shell.live)
     cib, online = shell.live.query_cib(), _online(shell)
     if was_on := bool(speakers.resources(cib, "VRRP")):
@@ -265,7 +267,7 @@ def _finish(shell: Shell, made: _Import, node: str) -> None:
             shell.say(f"VRRP stays on. Next, on {' and on '.join(waiting)}:  crm takeover keepalived {made.folder}")
             shell.say("if that is done already, repeat it when all nodes are online (same keys, open ports)")
             return
-        if not _until(lambda: not speakers.unelected(shell.live.query_cib(), nodes), made.election_s(node)):
+        if not wait_until(lambda: not speakers.unelected(shell.live.query_cib(), nodes), made.election_s(node), POLL_S):
             names = ", ".join(speakers.unelected(shell.live.query_cib(), nodes))
             why = f"no node is master of {names}: all checks fail, or another machine still runs keepalived"
             _accept(shell, [why], "VRRP stays on")
@@ -337,7 +339,7 @@ def _forget(config: configuration.Config) -> None:
 def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: list[str]) -> None:
     node = config.node.name
     daemons.bring_up(shell, CONFIG)
-    _until(lambda: node in _online(shell), START_LIMIT_S)
+    wait_until(lambda: node in _online(shell), START_LIMIT_S, POLL_S)
     cib, online = shell.live.query_cib(), _online(shell)
     if Reader(cib).option("maintenance-mode").is_true:
         raise ShellError("the addresses cannot move during maintenance; first:  crm maintenance off")
@@ -357,7 +359,9 @@ def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: li
 
 
 def _hands_over(shell: Shell, made: _Import, node: str) -> bool:
-    return _until(lambda: not made.held(node) and _states(shell, node) <= {"", *BANNED}, made.election_s(node))
+    return wait_until(
+        lambda: not made.held(node) and _states(shell, node) <= {"", *BANNED}, made.election_s(node), POLL_S
+    )
 
 
 def _stop_vigil() -> None:
@@ -401,7 +405,7 @@ def _accept(shell: Shell, doubts: Sequence[str], otherwise: str = "nothing was c
 
 
 def _await_speakers(shell: Shell, made: _Import, node: str) -> None:
-    if not _until(lambda: node in _online(shell) and all(_states(shell, node)), START_LIMIT_S):
+    if not wait_until(lambda: node in _online(shell) and all(_states(shell, node)), START_LIMIT_S, POLL_S):
         raise ShellError(f"VRRP has not started on {node}, so keepalived was left alone; see  crm status")
     wait_idle(shell.live)
     managed = set(map(str, speakers.addresses(shell.live.query_cib(), node).values()))
@@ -429,13 +433,3 @@ def _online(shell: Shell) -> set[str]:
 
 def _states(shell: Shell, node: str) -> set[str]:
     return set(speakers.states(shell.live.query_cib(), node).values())
-
-
-def _until(condition: Callable[[], bool], limit_s: float) -> bool:
-    """Return whether the condition holds within the time."""
-    deadline = time.monotonic() + limit_s
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(POLL_S)
-    return True

@@ -3,8 +3,8 @@
 import os
 import re
 import socket
-import time
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -12,6 +12,7 @@ from lxml import etree
 
 from agents.common.foreign_text import command_line
 from agents.common.process import programs
+from agents.common.process.waiting import poll
 from crm.cib import xml
 from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
@@ -124,13 +125,10 @@ def hand_over(known: RuntimeState, more: Iterable[tuple[str, ...]] = ()) -> list
     for node, pairs in known.attributes.items():
         if node in (host, host.partition(".")[0]):
             commands += [("attrd_updater", "--name", name, "--update", value) for name, value in pairs.items()]
-    deadline = time.monotonic() + HAND_OVER_S
-    while commands:
-        try:
-            ask(*commands[0])
-            commands.pop(0)
-        except ShellError:
-            if time.monotonic() > deadline:
-                break
-            time.sleep(POLL_S)
+    for _ in poll(HAND_OVER_S, POLL_S):
+        with suppress(ShellError):
+            while commands:
+                ask(*commands[0])
+                commands.pop(0)
+            break
     return [f"{FOLDER}/{command_line(words)}" for words in commands]

@@ -2,13 +2,13 @@
 
 import json
 import shutil
-import time
 from pathlib import Path
 from typing import Any, Final
 
 from lxml import etree
 
 from agents.checks.port_probe import Answer
+from agents.common.process.waiting import poll
 from crm import config as configuration
 from crm.admin.editing.configuration import Mode
 from crm.admin.verbs.target import Target, edit
@@ -202,14 +202,11 @@ def _configured(shell: Shell, ran: dict[str, Any]) -> bool:
 
 
 def _wait_for_all(shell: Shell) -> None:
-    deadline = time.monotonic() + JOIN_LIMIT_S
-    while True:
+    for _ in poll(JOIN_LIMIT_S, POLL_S):
         missing = [node.name for node in StatusAnswer.ask(shell.live).nodes if node.state != "online"]
         if not missing:
             return
-        if time.monotonic() > deadline:
-            raise _not_joined(missing)
-        time.sleep(POLL_S)
+    raise _not_joined(missing)
 
 
 def _not_joined(missing: list[str]) -> ShellError:

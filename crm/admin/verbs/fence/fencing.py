@@ -18,6 +18,7 @@ from lxml.etree import _Element
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.process.waiting import poll
 from agents.types import AgentId
 from crm.admin.verbs import agents, quorum
 from crm.admin.verbs.fence import fence_reach
@@ -267,12 +268,11 @@ def rehearse(target: Target, node: str, action: str = "reboot") -> Iterator[Step
     yield Step("what it ran has been recovered", since())
     if action != "reboot":
         return
-    while since() < RETURN_S * 1000:
+    for _ in poll(RETURN_S - since() / 1000, LOOK_S):
         state = next((each.state for each in StatusAnswer.ask(target).nodes if each.name == node), "")
         if state == "online":
             yield Step(f"{node} is back in the cluster", since())
             return
-        time.sleep(LOOK_S)
     yield Step(f"{node} has not come back: its cluster service may not start by itself", since(), ok=False)
 
 

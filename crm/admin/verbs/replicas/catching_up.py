@@ -16,6 +16,7 @@ from lxml.etree import _Element
 from agents.common.formats import replication_lag
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.process.waiting import poll
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas.data_loss import replicated
 from crm.admin.verbs.target import Target, read
@@ -36,12 +37,13 @@ def wait(obstacle: Callable[[], str], limit_s: float, tell: Tell | None = None) 
 
     `tell` gets a sentence for each new obstacle.
     """
-    deadline, told = time.monotonic() + limit_s, ""
-    while (found := obstacle()) and (left_s := deadline - time.monotonic()) > 0:
-        if tell is not None and found != told:
+    told = ""
+    for left_s in poll(limit_s, LOOK_AGAIN_S):
+        if not (found := obstacle()):
+            break
+        if tell is not None and found != told and left_s > 0:
             tell(f"Waiting up to {left_s:.0f} s: {found}")
         told = found
-        time.sleep(min(LOOK_AGAIN_S, left_s))
     return found
 
 

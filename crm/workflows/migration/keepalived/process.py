@@ -10,7 +10,6 @@ import os
 import signal
 import socket
 import stat
-import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -18,6 +17,7 @@ from typing import Final
 
 from agents.common.net import garp, local_addresses
 from agents.common.net.local_addresses import Address
+from agents.common.process.waiting import poll
 from agents.runner.host import StepError, run
 from agents.runner.paths import AgentPaths
 from crm.workflows.migration.keepalived import dump
@@ -54,9 +54,8 @@ def ask() -> dump.Running:
     parent = _parent()
     before = _dumps(parent)
     os.kill(parent, signal.SIGUSR1)
-    deadline, last = time.monotonic() + ANSWER_S, None
-    while time.monotonic() < deadline:
-        time.sleep(LOOK_S)
+    last = None
+    for _ in poll(ANSWER_S, LOOK_S):
         now = _dumps(parent)
         written = {path: text for path, (at, text) in now.items() if before.get(path) != (at, text)}
         # keepalived writes in place, so a file is complete only when it stays the same.

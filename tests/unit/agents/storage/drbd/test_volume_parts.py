@@ -370,7 +370,7 @@ def test_a_firewall_is_blamed_only_while_the_peer_still_sends(monkeypatch, recei
     answers = (f"cubic bytes_received:{each} segs_out:3" if each else "" for each in received)
     monkeypatch.setattr(ports, "run", lambda *_: next(answers))
     monkeypatch.setattr(ports.socket, "create_connection", time_out)
-    monkeypatch.setattr(ports.time, "sleep", silent)
+    monkeypatch.setattr("time.sleep", silent)
     assert ports.is_filtered("192.0.2.2", 7789) == expected
 
 
