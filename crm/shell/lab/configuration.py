@@ -55,6 +55,8 @@ def write_configuration(lab: Lab) -> None:
             if lab.systemd or lab.forgetting_disks:
                 raise LabError(why)
             own_disks = False
+        if own_disks:
+            lab.disk_mark(node).touch()
         lab.config(node).write_text(config.render(node_configuration(lab, node)), encoding="utf-8")
         check(lab.config(node).absolute(), node if lab.isolation is Isolation.MACHINE else "")
         # All nodes start at once, so any of them may be the first of the cluster.

@@ -166,6 +166,21 @@ class Lab:
     def disk(self, node: str) -> Path:
         return self.folder / node / "disk"
 
+    def disk_mark(self, node: str) -> Path:
+        """Return the file which says that the node was given a disk."""
+        return self.folder / node / "has-disk"
+
+    def find_disk(self, node: str) -> Path | None:
+        """Return the image from which a node boots; None if it was made without one. Raise LabError if it is gone.
+
+        Without its image, the node would run on the host's root, and its programs would change the host's files.
+        """
+        if self.disk(node).is_file():
+            return self.disk(node)
+        if node in self.nodes and (self.systemd or self.forgetting_disks or self.disk_mark(node).exists()):
+            raise LabError(f"{node} cannot boot: its disk {self.disk(node)} is missing. Put it back, or make a new lab")
+        return None
+
     @property
     def shared(self) -> Path:
         return self.folder / "shared"

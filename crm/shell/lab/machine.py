@@ -158,8 +158,8 @@ class MachineNode:
         starts_from = lab.credentials(self.name) if remote else lab.config(self.name)
         arguments = ("--keeper", str(lab.keeper_socket), "--node", self.name, "--config", str(starts_from))
         files: tuple[str, ...] = ("--log", str(lab.log(self.name)), "--hosts", str(lab.folder / "hosts"))
-        if lab.disk(self.name).exists():
-            files = (*files, "--disk", str(lab.disk(self.name)))
+        if image := lab.find_disk(self.name):
+            files = (*files, "--disk", str(image))
         if self._forgets:
             await self._wait_for_disk()
             files = (*files, "--state", str(lab.state_dir(self.name)))
