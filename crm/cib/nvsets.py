@@ -14,13 +14,11 @@ Spec: References by id-ref; Sets of name-value pairs.
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib.lenient import parse_score
 from crm.cib.rules import Context, passes
-
-if TYPE_CHECKING:
-    from lxml.etree import _Element
 
 type Resolver = Callable[[str, str], _Element | None]
 """Function that returns the element with a tag and an id, or None unless there is exactly one."""

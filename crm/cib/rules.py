@@ -13,18 +13,14 @@ Spec: Rules.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+
+from lxml.etree import _Element
 
 from crm.cib.dates import add_duration, matches_spec, offset_of, parse_date, parse_interval_ms
 from crm.cib.integers import to_integer
 from crm.cib.lenient import compare_versions
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from lxml.etree import _Element
 
 _NUMBER = re.compile(r"\s*([+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]+)?)")
 _WHOLE = re.compile(r"\s*([+-]?[0-9]+)")

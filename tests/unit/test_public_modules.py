@@ -1,6 +1,5 @@
 """What a release has offered is still there, and docs/reference/python.md names the public modules."""
 
-import annotationlib
 import importlib
 import inspect
 import json
@@ -37,7 +36,7 @@ def documented():
 
 def arguments_of(thing):
     thing = getattr(thing, "fget", None) or getattr(thing, "func", None) or getattr(thing, "__func__", thing)
-    return list(inspect.signature(thing, annotation_format=annotationlib.Format.STRING).parameters)
+    return list(inspect.signature(thing).parameters)
 
 
 @pytest.mark.parametrize("module", sorted(documented()))

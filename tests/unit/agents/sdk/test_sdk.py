@@ -76,6 +76,14 @@ def test_the_sdk_keeps_the_ocf_contract_around_the_authors_methods(workshop: Wor
     assert "post ('n1', 'n2')" in workshop.run(agent, "notify", port="4").stderr
 
 
+def test_a_parameter_may_be_optional(workshop: Workshop) -> None:
+    """An agent's file has no `from __future__`, and gets its annotations as text from `agents.sdk.run`."""
+    optional = '    label: str | None = parameter("A text", default=None)\n    def start(self)'
+    agent = workshop.write("Switch", SWITCH.replace("    def start(self)", optional))
+    assert load(AgentId.parse(agent), workshop.paths).parameters["label"].type == "string"
+    assert workshop.run(agent, "start", port="4").ok
+
+
 def test_types_and_texts_become_the_description(workshop: Workshop) -> None:
     described = load(AgentId.parse(workshop.write("Switch", SWITCH)), workshop.paths)
     port, wait = described.parameters["port"], described.parameters["wait"]
