@@ -1,5 +1,6 @@
 """A reboot has switched a node off, and its `on` fails or hangs. Meanwhile members die, and people act."""
 
+import json
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -11,6 +12,7 @@ from test_dead_server import SOON_MS, cluster
 from agents.types import OcfCode
 from crm.api.server import Call
 from crm.api.status_answer import StatusAnswer
+from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.node.assembly import Node
 from crm.daemon.node.overview import overview
@@ -91,6 +93,30 @@ def ask(run: Course, method: str, **params: Any) -> None:
     run.clients.ask(
         run.world.boxes[dc_of(run)], lambda node: getattr(FencingMethods(node), name)(Call(method, params, ROOT))
     )
+
+
+def test_the_record_of_the_status_has_each_value_that_the_daemon_sends(switch: Switch) -> None:
+    """A fencing with a due `on` fills the most parts of the answer."""
+    answers: list[dict[str, Any]] = []
+
+    async def look(node: Node) -> None:
+        answers.append(json.loads(json.dumps(await ClusterMethods(node).overview())))
+
+    def story(run: Course) -> None:
+        lose_one(run)
+        run.clients.ask(run.world.boxes[dc_of(run)], look)
+        run.world.run_for(3000)
+
+    def values(sent: Any, path: tuple[Any, ...] = ()) -> set[tuple[Any, ...]]:
+        if isinstance(sent, dict | list | tuple):
+            items = sent.items() if isinstance(sent, dict) else enumerate(sent)
+            return {each for key, value in items for each in values(value, (*path, key))}
+        return {(*path, sent)}
+
+    tell(story, switch, cluster("onoff"))
+    (sent,) = answers
+    assert sent["fencing"]["on_due"]
+    assert values(sent) - values(StatusAnswer.decode(sent).to_json()) == set()
 
 
 def test_a_failed_on_is_repeated_and_every_member_warns_until_then(switch: Switch) -> None:

@@ -151,8 +151,8 @@ def test_the_picture_of_a_healthy_cluster(running: etree._Element) -> None:
 def test_only_what_needs_attention_has_an_exclamation_mark(running: etree._Element, capsys: Any) -> None:
     class OnDocument(LiveSession):
         def __init__(self) -> None: ...
-        def overview(self) -> dict[str, Any]:
-            return OVERVIEW
+        def overview(self) -> StatusAnswer:
+            return StatusAnswer.decode(OVERVIEW)
 
         def query_cib(self) -> etree._Element:
             return running
@@ -269,7 +269,7 @@ def test_a_node_that_is_alone_checks_its_own_network_first(running: etree._Eleme
     overview = {
         **OVERVIEW,
         "quorum": {"quorate": False, "reason": "1 of 2 votes"},
-        "view": {"id": "8.1", "members": [{}]},
+        "view": {"id": "8.1", "members": [{"name": "n1"}]},
     }
     text = drawn(read(running, StatusAnswer.decode(overview), NOW))
     assert text.index("crm cluster doctor") < text.index("crm cluster start")
