@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 from agents.common.code_root import CODE_ROOT
 from agents.common.formats import monitor_result
 from agents.common.linux import presence
+from agents.common.process.waiting import poll
 from agents.keeper.parameters import CommonParameters
 from agents.sdk import AgentFailure, Daemon, NotInstalled, State
 lazy from agents.keeper.cluster import Cluster
@@ -151,12 +152,11 @@ class Actions(CommonParameters):
         code = _KEEPER.format(self.keeper_module)
         command = (sys.executable, *self.python_options, "-c", code, CODE_ROOT, self.instance)
         pid = keeper.start(command, output=self.file("errors"))
-        while not (found := monitor_result.read(self.file("verdict"), pid)):
+        for _ in poll(deadline - time.monotonic(), LOOK_S):
+            if found := monitor_result.read(self.file("verdict"), pid):
+                return found
             self.check_begun()
-            if time.monotonic() > deadline:
-                raise AgentFailure(f"the keeper has not answered (see {self.log_path})")
-            time.sleep(LOOK_S)
-        return found
+        raise AgentFailure(f"the keeper has not answered (see {self.log_path})")
 
     def _ask(self, action: str) -> None:
         request = f"{action} {time.monotonic() + self.timeout_s * SHARE}"

@@ -123,3 +123,29 @@ def test_each_file_that_a_shell_agent_loads_exists():
 def test_one_module_does_this_for_all(pattern, packages, home):
     texts = {name: path.read_text(encoding="utf-8") for name, path in MODULES.items() if name.startswith(packages)}
     assert [name for name, text in texts.items() if re.search(pattern, text)] == [home]
+
+
+OWN_DEADLINES = {
+    "agents.common.process.waiting": "It is the one loop.",
+    "agents.sdk.contract": "It runs in Python 3.9, with few modules.",
+    "agents.sdk.daemon": "Likewise.",
+    "agents.network.probe_port": "It runs for ever.",
+    "agents.network.routing.address": "Likewise.",
+    "agents.services.compose.keeper": "Likewise.",
+    "agents.storage.drbd.mounts": "It has no limit, and only gets harsher.",
+    "agents.storage.drbd.maintenance": "Progress moves the deadline.",
+    "crm.workflows.drill.procedure": "Likewise.",
+    "crm.admin.verbs.lifecycle": "The daemon does the waiting, and a ban is renewed meanwhile.",
+    "crm.shell.cluster.inviting": "",
+}
+
+
+def has_own_deadline(path):
+    text = path.read_text(encoding="utf-8")
+    nodes = ast.walk(ast.parse(text)) if "time.sleep(" in text else ()
+    loops = (ast.unparse(node) for node in nodes if isinstance(node, ast.While | ast.For))
+    return any("time.sleep(" in loop and re.search(r"time\.(monotonic|time)", loop) for loop in loops)
+
+
+def test_a_loop_that_waits_until_a_deadline_uses_the_module_waiting():
+    assert {name for name, path in MODULES.items() if has_own_deadline(path)} == set(OWN_DEADLINES)
