@@ -11,13 +11,15 @@ from dataclasses import asdict, dataclass
 from typing import ClassVar, Final
 
 from agents.common.secrecy import covered
+from crm.admin.commands import risks
+from crm.admin.commands.command import Author
 from crm.admin.commands.costs import Problem
 from crm.admin.editing import difference
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.commit_check import OutdatedPlanError, check_commit
 from crm.admin.verbs.target import Target
 from crm.policy import service_parts
-from crm.shell import changes, for_programs
+from crm.shell import changes, for_programs, named_risks
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
@@ -89,6 +91,10 @@ class _Reviewed:
         return self.configuration.changed or bool(self.work.steps)
 
     @property
+    def open_risks(self) -> tuple[risks.Risk, ...]:
+        return risks.without_stored(self.work.risks, self.configuration.base)
+
+    @property
     def difference(self) -> list[str]:
         return difference.unified(self.configuration.base, self.configuration.root, ("now", "then"))[2:]
 
@@ -106,6 +112,7 @@ def carry_out(dialog: Dialog, plan: Planner, *, as_json: bool = False) -> Work:
             _preview(dialog, found)
         else:
             found = _agree(dialog, plan, found)
+            risks.record(shell.live, found.open_risks, Author())
             report = _perform(dialog, found.work)
             dialog.report(report)
     if as_json:
@@ -138,6 +145,7 @@ def _review(shell: Shell, plan: Planner, judged: Collection[Problem] = ()) -> _R
 def _preview(dialog: Dialog, found: _Reviewed) -> None:
     for line in found.difference:
         dialog.shell.say(line)
+    named_risks.require(dialog.shell, found.open_risks, found.work.line)
     if found.work.edit:
         with suppress(Done):
             _consent(dialog, found)
@@ -146,6 +154,7 @@ def _preview(dialog: Dialog, found: _Reviewed) -> None:
 def _agree(dialog: Dialog, plan: Planner, found: _Reviewed) -> _Reviewed:
     """Ask the user, and return the plan to carry out. The nodes may change while a question is open."""
     shell, answers = dialog.shell, dialog.shell.answers
+    named_risks.require(shell, found.open_risks, found.work.line)
     dialog.ask(found.work)
     _consent(dialog, found)
     if shell.answers == answers:
@@ -189,6 +198,7 @@ def _answer(found: _Reviewed, report: Report, *, preview: bool) -> None:
         steps=work.steps,
         **({"found": work.facts, "proposal": work.offer and work.offer.line} if work.facts else {}),
         questions=work.questions,
+        **({"risks": [asdict(each) for each in work.risks]} if work.risks else {}),
         warnings=(*work.warnings, *(each.text for each in found.problems)),
         difference=found.difference,
         **asdict(report),

@@ -6,7 +6,7 @@ Errors are exceptions, which `main` or the interactive loop prints.
 
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, TextIO
@@ -15,6 +15,7 @@ lazy from rich.text import Text
 
 from agents.common.ipc.errors import BAD_REQUEST, ApiError
 from crm.shell.session import Done, FileSession, LiveSession, Session, ShellError, open_session
+lazy from crm.admin.commands.risks import read_codes
 lazy from crm.forecast.review import preview
 lazy from crm.shell import remote_host
 lazy from crm.shell.session import WAIT_TIMEOUT_MS
@@ -55,6 +56,10 @@ class Shell:
     certificate: str = ""
     wait: bool = False
     force: bool = False
+    accepted: frozenset[str] = frozenset()
+    """The codes of the risks that `--accept` names."""
+    typed: tuple[str, ...] = ()
+    """The words after `crm` of the command that runs, for a refusal that advises it with another option."""
     preview: bool = False
     """True if changes are not made, but the shell shows what the cluster would do."""
     interactive: bool = False
@@ -234,6 +239,16 @@ class Shell:
             yield
         finally:
             self.force = before
+
+    @contextmanager
+    def accepting(self, codes: Collection[str]) -> Iterator[None]:
+        """Accept these risks inside this context. Raise ApiError for an unknown code."""
+        before = self.accepted
+        self.accepted = before | read_codes(codes) if codes else before
+        try:
+            yield
+        finally:
+            self.accepted = before
 
     @contextmanager
     def previewing(self, wanted: bool = True) -> Iterator[None]:

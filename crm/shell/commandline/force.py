@@ -1,4 +1,4 @@
-"""Accept `--force` at the end of every command. People add it there when a refusal advises it.
+"""Take `--force` and `--accept` at the end of every command. People add them there when a refusal advises it.
 
 A command that has its own option `--force` keeps it. For all others the option means the same as `crm --force COMMAND`,
 for this one command.
@@ -14,7 +14,7 @@ from crm.shell.shell import Shell
 
 
 def accepted_by(command: Any) -> Any:
-    """Add the options `--force`, `--preview` and `--reason` to a command, and return the command.
+    """Add the options `--force`, `--preview`, `--accept` and `--reason` to a command, and return the command.
 
     Levels do not get them, because their commands have them.
     """
@@ -32,23 +32,24 @@ def accepted_by(command: Any) -> Any:
 def _declared(
     force: Annotated[bool, typer.Option("--force", "-F", hidden=True, help="Do it without asking.")] = False,
     show: Annotated[bool, typer.Option("--preview", hidden=True, help="Change nothing.")] = False,
+    accept: Annotated[list[str] | None, typer.Option("--accept", hidden=True, metavar="CODE")] = None,
 ) -> None:
     """Declare the options. typer makes options only from functions."""
 
 
 def _options() -> list[Any]:
-    """Return new flags `--force` and `--preview` that are not passed to the command's function."""
+    """Return the declared options, new and such that they are not passed to the command's function."""
     application = typer.Typer(add_completion=False)
     application.command()(_declared)
     options: list[Any] = typer.main.get_command(application).params
-    for option, take in zip(options, (_take, preview.take), strict=True):
+    for option, take in zip(options, (_take, preview.take, _take_codes), strict=True):
         option.expose_value, option.callback = False, take
         option.name += "_by_option"  # A command may have an argument `force`, as crmsh's `resource cleanup` has.
     return options
 
 
 def without_options(context: Any, words: list[str]) -> list[str]:
-    """Apply `--force`, `--preview` and `--reason TEXT` at the end of a statement. Return the statement's other words.
+    """Apply the options of `accepted_by` at the end of a statement. Return the statement's other words.
 
     The parser does not look for options in statements, because some of their words begin with a minus.
     """
@@ -65,9 +66,20 @@ def without_options(context: Any, words: list[str]) -> list[str]:
         elif words[-1].startswith("--reason="):
             reason.take(context, None, words[-1].partition("=")[2])
             words = words[:-1]
+        elif len(words) > 1 and words[-2] == "--accept":
+            _take_codes(context, None, words[-1:])
+            words = words[:-2]
+        elif words[-1].startswith("--accept="):
+            _take_codes(context, None, [words[-1].partition("=")[2]])
+            words = words[:-1]
         else:
             break
     return words
+
+
+def _take_codes(context: Any, _: Any, given: list[str] | None) -> None:
+    if given and (shell := context.find_object(Shell)) is not None:
+        context.with_resource(shell.accepting(given))
 
 
 def _take(context: Any, _: Any, given: bool) -> None:

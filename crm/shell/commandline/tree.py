@@ -25,6 +25,7 @@ from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import exit_code
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
+lazy from crm.admin.commands.risks import read_codes
 
 _PRINTABLE: Final = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]*")
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
@@ -129,6 +130,10 @@ def root(
         bool, typer.Option("--wait", "-w", help="Wait until the cluster has carried out the change.")
     ] = False,
     force: Annotated[bool, typer.Option("--force", "-F", help="Do it without asking.")] = False,
+    accept: Annotated[
+        list[str] | None,
+        typer.Option("--accept", metavar="CODE", help="Accept this risk of lost data or of a second copy."),
+    ] = None,
     reason: Annotated[
         str,
         typer.Option("--reason", metavar="TEXT", help="Why you do this: in the status, the history and the events."),
@@ -161,11 +166,13 @@ def root(
         preferences.apply(shell, option or [], display)
         wait, force = wait or shell.wait, force or shell.force
         shell.wait, shell.force, shell.preview = wait, force, preview
+        shell.accepted = read_codes(accept) if accept else frozenset()
     elif cib not in (None, shell.cib_file) or run_dir not in (None, shell.run_dir) or host not in ("", shell.host):
         raise ShellError(f"this shell works on {shell.session.name}; for --cib, --host or --run-dir, start another one")
     else:
         context.with_resource(shell.waiting(wait))
         context.with_resource(shell.forcing(force))
+        context.with_resource(shell.accepting(accept or ()))
         # The commands of other levels do not wait for a commit. The walker restores this value.
         level = context.invoked_subcommand
         shell.collecting &= level is not None and root_group().get_command(None, level).name == "configure"
@@ -198,7 +205,12 @@ def run(arguments: list[str], shell: Shell | None = None) -> int:
     if strange is not None:
         print(f"crm: {strange!r} has characters in it that no configuration can hold", file=sys.stderr)
         return 2
-    return exit_code(lambda: root_group().main(args=arguments, prog_name="crm", obj=shell or Shell()))
+    shell = shell or Shell()
+    before, shell.typed = shell.typed, tuple(arguments)
+    try:
+        return exit_code(lambda: root_group().main(args=arguments, prog_name="crm", obj=shell))
+    finally:
+        shell.typed = before
 
 
 def script(path: str) -> str:

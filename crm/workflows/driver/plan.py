@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from lxml.etree import _Element
 
+from crm.admin.commands.risks import Risk
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.target import Target
 from crm.health.proof import Grade, worst
@@ -89,6 +90,8 @@ class Work:
     """What the plan has found out, as sentences."""
     offer: Offer | None = None
     """A person at a terminal can take it instead. A script goes on."""
+    risks: tuple[Risk, ...] = ()
+    """Ways to lose data or to run something twice. The user has to accept each by its name."""
 
     @property
     def only_edits(self) -> bool:
@@ -97,7 +100,8 @@ class Work:
     @property
     def terms(self) -> frozenset[str]:
         """What a user agrees to: the costs and the actions. `steps` has sizes, which change while a service writes."""
-        return frozenset((*self.questions, *(each.text for each in self.actions)))
+        risks = (" ".join((each.code, each.subject, *each.findings)) for each in self.risks)
+        return frozenset((*self.questions, *risks, *(each.text for each in self.actions)))
 
     def exceeds(self, agreed: Work) -> bool:
         """Return whether this plan has a cost or an action that an earlier one lacked."""

@@ -1,0 +1,72 @@
+"""Define the risks that a person accepts only by their name: a loss of acknowledged data, or a second running copy.
+
+Theory of operation. The name of a risk is the code of a finding, so `crm help CODE` explains it. A risk with `findings`
+is lasting: its acceptance is stored as `crm cluster accept` stores it, and counts until somebody withdraws it. Any
+other risk is a single loss. Its acceptance holds for one command, and only the events keep it.
+"""
+
+import time
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+
+from lxml.etree import _Element
+
+from agents.common.ipc.errors import BAD_REQUEST, ApiError
+from crm.admin.commands.command import Author
+from crm.admin.verbs.target import Target, edit
+from crm.cib.records import acceptances
+
+
+class RiskCode(StrEnum):
+    """The codes of `crm.health.codes` that `--accept` takes."""
+
+    FENCING_DISABLED = "fencing-disabled"
+    MULTIPLE_ACTIVE = "multiple-active"
+    REPLICA_BEHIND = "replica-behind"
+    STATE_LEFT_BEHIND = "state-left-behind"
+    STORE_IN_MIRROR = "store-in-mirror"
+
+
+@dataclass(frozen=True, slots=True)
+class Risk:
+    """A way in which a command can lose acknowledged data, or run something twice."""
+
+    code: RiskCode
+    subject: str
+    """The resource or node that it is about. "" for the whole cluster."""
+    text: str
+    """What would be lost, in whole sentences."""
+    safe: str = ""
+    """The command that avoids it, as people type it. "" if there is none."""
+    findings: tuple[str, ...] = ()
+    """The ids of the findings that tell of a lasting risk (`crm.health.finding.Identity.id`)."""
+
+
+def read_codes(words: Iterable[str]) -> frozenset[str]:
+    """Return the codes that a person has given. Raise ApiError for an unknown one."""
+    codes = frozenset(words)
+    if unknown := sorted(codes.difference(RiskCode)):
+        raise ApiError(BAD_REQUEST, f"{unknown[0]!r} is no risk to accept; expected one of {', '.join(RiskCode)}")
+    return codes
+
+
+def codes_of(risks: Iterable[Risk]) -> list[str]:
+    return list(dict.fromkeys(str(each.code) for each in risks))
+
+
+def without_stored(risks: Collection[Risk], cib: _Element) -> tuple[Risk, ...]:
+    """Return the risks that no stored acceptance covers."""
+    stored = acceptances.read(cib, int(time.time())).keys() if risks else set()
+    return tuple(each for each in risks if not (each.findings and stored >= set(each.findings)))
+
+
+def record(target: Target, risks: Collection[Risk], author: Author) -> None:
+    """Store the acceptance of the lasting risks."""
+
+    def store(cib: _Element) -> None:
+        for finding in lasting:
+            acceptances.put(cib, finding, acceptances.FOREVER, int(time.time()))
+
+    if lasting := [finding for each in risks for finding in each.findings]:
+        edit(target, store, author.program)
