@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from debian_package import FETCHED_PYTHON, ROOT, built, fetch_python
+from rig_image import sources
 from systemd_lan import Server, lan
 from test_pacemakers_place import (
     APT,
@@ -75,9 +76,7 @@ def server(tmp_path_factory: pytest.TempPathFactory, wheels: Path) -> Iterator[S
     with lan(tmp_path_factory.mktemp("trixie"), {"alpha": "10.0.0.1"}, SYSTEM) as (servers, _):
         made = servers["alpha"]
         shutil.copytree(wheels, made.path("/root/wheels"))
-        names = subprocess.check_output(
-            ["git", "ls-files", "-co", "--exclude-standard", ":!tests"], cwd=ROOT, text=True
-        )
+        names = "\n".join(sources())
         made.run("sh", "-ec", 'mkdir /root/source; cd "$0"; xargs cp --parents -t /root/source', str(ROOT), input=names)
         yield made
 
