@@ -23,9 +23,10 @@ from crm.admin.verbs.secrecy import Secrets
 from crm.admin.verbs.target import Target
 from crm.cib import ownership, xml
 from crm.cib.settling import settle_edit
-from crm.console.forms import cluster, compose, constraints, guests, protecting, resources, wizards
+from crm.console.forms import cluster, constraints, protecting, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
 from crm.workflows.driver.plan import Work
+from crm.workflows.protect.options import Kind
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,9 +76,9 @@ KINDS: Final[Mapping[str, Callable[[Source], Form]]] = {
     "edit": _edit,
     "wizard": wizards.form,
     "protect": protecting.protect,
-    "protect-vm": guests.machine,
-    "protect-container": guests.container,
-    "protect-compose": compose.project,
+    "protect-vm": partial(protecting.protect, kind=Kind.MACHINES),
+    "protect-container": partial(protecting.protect, kind=Kind.CONTAINERS),
+    "protect-compose": partial(protecting.protect, kind=Kind.PROJECTS),
     "unprotect": protecting.unprotect,
     "primitive": resources.new_primitive,
     "group": resources.new_group,

@@ -1,101 +1,85 @@
-"""The forms for `crm protect` and `crm unprotect`."""
+"""The forms for `crm protect` and `crm unprotect`. The requests describe the fields of the first."""
 
+import shlex
 from dataclasses import replace
+from typing import Final
 
 from agents.common.ipc.errors import ApiError
 from crm.admin.editing.configuration import Configuration
-from crm.console.forms import access, needs, volumes
 from crm.console.forms.cluster import node_names
-from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
+from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice
 from crm.workflows.driver.plan import Work
-from crm.workflows.protect import proposal
+from crm.workflows.protect.command import OPTIONS, SUBJECTS, planner
 from crm.workflows.protect.compose import release
-from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.guests.resources import guests
-from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.protect.needs import offered
+from crm.workflows.protect.options import Kind, Option
 from crm.workflows.protect.service import services
 
+_TITLES: Final = {
+    Kind.UNITS: (
+        "Protect an application",
+        "A running unit is not restarted. For a protected unit, empty fields change nothing.",
+    ),
+    Kind.MACHINES: ("Protect a virtual machine", "Each node is checked first."),
+    Kind.CONTAINERS: ("Protect a container", "Each node is checked first."),
+    Kind.PROJECTS: (
+        "Protect a Compose project",
+        "Its folder and its volumes move onto DRBD, and it stops for a moment. Without DRBD, the plan offers the "
+        "mirror. It also names what cannot follow.",
+    ),
+}
+_PASTED: Final = "--dns-key"
+"""A browser's user pastes the key. The console must not read a file of the node for them."""
 
-def protect(source: Source) -> Form:
+
+def protect(source: Source, kind: Kind = Kind.UNITS) -> Form:
+    options = (each for each in OPTIONS.values() if kind in each.kinds and not each.no_field)
+    fields = {each.flag: field for each in options if (field := _field(source, each))}
+
     def write(configuration: Configuration, changes: Changes) -> Work:
-        units, ip, check, name, nodes = (
-            changes.get(each, "").strip() for each in ("units", "ip", "check", "name", "nodes")
-        )
-        added, removed, exclude, triggers = (
-            volumes.words(changes.get(each, "")) for each in ("folders", "no-folders", "exclude", "reload-on")
-        )
-        command = changes.get("reload-with", "").strip() or None
-        data = volumes.wish(changes)
-        node = "" if data.folders and not added else changes.get("source", "").strip()
-        files = FolderRequest.of(added, removed, exclude, triggers, command, node)
+        texts = {flag: text for flag, each in fields.items() if (text := changes.get(each.name, "").strip())}
+        key = texts.pop(_PASTED, "")
         try:
-            wish = ProtectRequest.of(
-                units.replace(",", " ").split(),
-                ip,
-                [check] if check else None,
-                name,
-                nodes.split(),
-                files,
-                needs.wish(changes),
-                changes.get("test", "").strip() or None,
-            )
-            wish = replace(wish, access=access.wish(changes))
-            return proposal.plan(source.target, configuration, wish, data, accepted=changes.get("proposal") == "yes")
+            plan = planner({flag: _value(OPTIONS[flag], text) for flag, text in texts.items()}, key)
+            return plan(source.target, configuration)
         except ApiError as error:
             raise ValueError(error.message) from None
 
-    needed = needs.fields(source)
-    first = (
-        Field(
-            "units",
-            "Units",
-            help="systemd units that each node has, in the order of their start",
-            hint="such as shop.service",
-            required=True,
-        ),
-        Field(
-            "ip",
-            "Address",
-            help="An unused IP address, or a provider's floating IP, that moves with the application",
-            hint="such as 192.0.2.10",
-        ),
-        Field(
-            "check",
-            "Check",
-            help="It finds a hang: a URL with http, https or tcp, or a command that runs as root. UDP needs a command",
-            hint="such as http://localhost:8080/health",
-        ),
-        Field(
-            "folders",
-            "Folders",
-            help="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
-            hint="such as /srv/shop /etc/shop",
-        ),
-        volumes.FOLDERS,
-        Field(
-            "proposal",
-            "Add what is found",
-            help="The folders and units that belong to the application. The plan shows them before anything changes",
-            control=Control.CHOICE,
-            choices={"": "only propose them", "yes": "protect them, too"},
-        ),
-        *needed[:1],
-    )
-    more = (
-        Field("name", "Name", hint="default: that of the first unit"),
-        several("nodes", "Nodes", [], node_names(source.cib), Control.SET, "Only these may run it. Default: all"),
-        Field("source", "Source", help="The node whose files count, if the nodes have different ones"),
-        *volumes.ROOM,
-        Field("exclude", "Leave out", help="Patterns of files that are not copied", hint="such as *.tmp cache"),
-        Field("reload-on", "Reload on", help="Files whose change reloads the service"),
-        Field("reload-with", "Reload with", hint="default: systemd reloads it"),
-        Field("test", "Test of settings", help="Each node runs it when they change", hint="such as shop --check"),
-        Field("no-folders", "No longer copy", help="Each node keeps the files that it has"),
-        *needed[1:],
-        *access.FIELDS,
-    )
-    text = "A running unit is not restarted. For a protected unit, empty fields change nothing."
-    return Form("Protect an application", text, (Section("", first, more),), write, True)
+    others = {flag: each for flag, each in fields.items() if flag != SUBJECTS[kind]}
+    first = (each for flag, each in others.items() if OPTIONS[flag].usual)
+    more = tuple(each for flag, each in others.items() if not OPTIONS[flag].usual)
+    section = Section("", (replace(fields[SUBJECTS[kind]], required=True), *first), more)
+    return Form(*_TITLES[kind], (section,), write, True)
+
+
+def _field(source: Source, option: Option) -> Field | None:
+    """Return None if there is nothing to choose from."""
+    text = option.note or option.help.replace(" Repeatable.", "").removesuffix(".")
+    field = Field(option.key or option.flag.removeprefix("--"), option.label, help=text, hint=option.hint)
+    if option.is_switch:
+        return replace(
+            field, control=Control.CHOICE, choices=dict(zip(("", "yes", "no"), option.choices, strict=False))
+        )
+    if option.is_list and option.metavar in ("NODE", "SERVICE"):
+        names = node_names(source.cib) if option.metavar == "NODE" else [each.name for each in offered(source.cib)]
+        return replace(field, control=Control.SET, choices={each: each for each in names}) if names else None
+    return replace(field, control=Control.SECRET) if option.flag == _PASTED else field
+
+
+def _value(option: Option, text: str) -> object:
+    if option.is_switch:
+        return text == "yes"
+    if not option.is_list:
+        return "" if text == "''" and option.default is None else text
+    if option.flag == "--check":  # It may be a command with blanks.
+        return (text,)
+    if option.flag == "units":  # Their names may have backslashes.
+        return tuple(text.replace(",", " ").split())
+    try:
+        return tuple(shlex.split(text))
+    except ValueError:
+        raise ValueError(f"{text} has an open quote; expected words such as '/srv/my shop' /etc/shop") from None
 
 
 def unprotect(source: Source) -> Form:

@@ -4,7 +4,8 @@ Theory of operation. A protected service is an ordinary group: its address, its 
 stored. Each call reads the configuration, asks the nodes, and does what is missing. So it can be repeated after an
 interruption, and after edits by hand.
 
-    request    what the user asks for
+    request    what the user asks for; `options` says how a field describes its option
+    command    has all options, and chooses the plan
     service    finds its resources in the configuration
     nodes      asks the nodes
     problems   judges their answers

@@ -1,106 +1,163 @@
 """What a user asks of `crm protect`."""
 
-import ipaddress
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from typing import Annotated, Self
+lazy import ipaddress
 
-from agents.common.foreign_text import command_line
-from agents.common.formats.step_values import UNIT_NAME
-from agents.common.net.health_check import url_of
-from agents.runner.systemd.units import unit_name
-from agents.services.units.facts import CRON_FILE
-from crm.cib.values import ID
 from crm.workflows.protect.access.request import AccessRequest
 from crm.workflows.protect.folders.request import FolderRequest
-from crm.workflows.protect.service import Service
-from crm.workflows.wizards.recipes import WizardError
+from crm.workflows.protect.options import Kind, Option, Request
+lazy from agents.common.foreign_text import command_line
+lazy from agents.common.formats.step_values import UNIT_NAME
+lazy from agents.common.net.health_check import url_of
+lazy from agents.runner.systemd.units import unit_name
+lazy from agents.services.units.facts import CRON_FILE
+lazy from crm.cib.values import ID
+lazy from crm.workflows.protect.service import Service
+lazy from crm.workflows.wizards.recipes import WizardError
+
+Address = Annotated[
+    str,
+    Option(
+        "--ip ADDRESS",
+        "An unused address that moves with them.",
+        "Address",
+        Kind.WITH_ADDRESS,
+        hint="such as 192.0.2.10",
+        note="An unused IP address, or a provider's floating IP, that moves with it",
+        usual=True,
+        elsewhere="A virtual machine sets its own address",
+        twice="--ip is given twice; expected one address. More can be added with:  crm script run virtual-ip",
+    ),
+]
+Checks = Annotated[
+    tuple[str, ...] | None,
+    Option(
+        "--check CHECK",
+        "Finds a hang: http://localhost:8080/health, tcp://localhost:8080 or a command. Repeatable.",
+        "Check",
+        Kind.WITH_ADDRESS,
+        hint="such as http://localhost:8080/health",
+        note="It finds a hang: a URL with http, https or tcp, or a command that runs as root. UDP needs a command",
+        usual=True,
+        empty="--no-check",
+    ),
+]
+Nodes = Annotated[
+    tuple[str, ...],
+    Option(
+        "--node NODE",
+        "Use only this node. Repeatable. Default: all.",
+        "Nodes",
+        note="Only these may run it. Default: all",
+        key="nodes",
+    ),
+]
 
 
 @dataclass(frozen=True, slots=True)
-class NeedsRequest:
+class NeedsRequest(Request):
     """Names of other services. Those in `restart_with` and `beside` are needed, too."""
 
-    needs: tuple[str, ...] = ()
-    restart_with: tuple[str, ...] = ()
-    beside: tuple[str, ...] = ()
-    removed: tuple[str, ...] = ()
+    needs: Annotated[
+        tuple[str, ...],
+        Option(
+            "--needs SERVICE",
+            "Start after this database or service. Repeatable.",
+            "Needs",
+            note="It starts after these, and runs on during their failover",
+            usual=True,
+        ),
+    ] = ()
+    restart_with: Annotated[
+        tuple[str, ...],
+        Option(
+            "--restart-with SERVICE",
+            "Need it, and restart when it does. Repeatable.",
+            "Restart with",
+            note="It needs these, and cannot connect again by itself",
+        ),
+    ] = ()
+    beside: Annotated[
+        tuple[str, ...],
+        Option(
+            "--beside SERVICE",
+            "Need it, and run on its primary's node. Repeatable.",
+            "Run beside",
+            note="It needs these on its own node, as for localhost",
+        ),
+    ] = ()
+    removed: Annotated[
+        tuple[str, ...], Option("--no-needs SERVICE", "No longer need it. Repeatable.", "No longer needs")
+    ] = ()
 
     @property
     def added(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys((*self.needs, *self.restart_with, *self.beside)))
 
-    @property
-    def words(self) -> list[str]:
-        options = {
-            "--needs": self.needs,
-            "--restart-with": self.restart_with,
-            "--beside": self.beside,
-            "--no-needs": self.removed,
-        }
-        return [word for option, names in options.items() for name in names for word in (option, name)]
-
 
 @dataclass(frozen=True, slots=True)
-class ProtectRequest:
+class ProtectRequest(Request):
     """Units in the order of their start. A value that is left out keeps what the service has. `checks` (): none."""
 
     units: tuple[str, ...]
-    ip: str = ""
-    checks: tuple[str, ...] | None = None
-    name: str = ""
-    nodes: tuple[str, ...] = ()
+    ip: Address = ""
+    checks: Checks = None
+    name: Annotated[
+        str,
+        Option(
+            "--name NAME",
+            "The service's name. Default: that of the first unit.",
+            "Name",
+            Kind.SERVICES,
+            note="Default: that of the first unit, or of the project",
+        ),
+    ] = ""
+    nodes: Nodes = ()
+    access: AccessRequest = field(default_factory=AccessRequest)
+    cron: Annotated[
+        tuple[str, ...],
+        Option(
+            "--cron FILE",
+            "Run its cron jobs only on the active node. Repeatable.",
+            "Cron jobs",
+            Kind.SERVICES,
+            hint="such as /etc/cron.d/shop",
+            note="Files whose jobs run only on the active node",
+        ),
+    ] = ()
     folders: FolderRequest = field(default_factory=FolderRequest)
     needs: NeedsRequest = field(default_factory=NeedsRequest)
-    test: str | None = None
-    """The user's test of the settings. "": none."""
-    access: AccessRequest = field(default_factory=AccessRequest)
-    cron: tuple[str, ...] = ()
-    """The files whose jobs are to run only on the service's node."""
+    test: Annotated[
+        str | None,
+        Option(
+            "--test COMMAND",
+            "Each node tests changed settings with it. '': none.",
+            "Test of settings",
+            Kind.SERVICES,
+            hint="such as shop --check",
+        ),
+    ] = None
 
-    @classmethod
-    def of(
-        cls,
-        units: Sequence[str],
-        ip: str = "",
-        checks: Sequence[str] | None = None,
-        name: str = "",
-        nodes: Sequence[str] = (),
-        folders: FolderRequest | None = None,
-        needs: NeedsRequest | None = None,
-        test: str | None = None,
-    ) -> ProtectRequest:
-        """Return the wish for what a user has typed. Raise WizardError with all mistakes."""
-        problems = [text for each in units or [""] if (text := _mistake(each))]
-        try:
-            # The prefix length is always that of the node's network.
-            ip = ip and str(ipaddress.ip_interface(ip).ip)
-        except ValueError:
-            problems.append(f"the address is {ip!r}; expected one such as 192.0.2.10")
-        for check in checks or ():
-            try:
-                url_of(check)
-            except ValueError as error:
-                problems.append(str(error))
-        if name and not ID.accepts(name):
-            problems.append(f"the name is {name!r}; expected {ID.expected}")
-        if test and not test.isprintable():
+    def checked(self) -> Self:
+        problems = [text for each in self.units or [""] if (text := _mistake(each))]
+        ip, checks = read_address_and_checks(self.ip, self.checks, problems)
+        if self.name and not ID.accepts(self.name):
+            problems.append(f"the name is {self.name!r}; expected {ID.expected}")
+        if self.test and not self.test.isprintable():
             problems.append("the test has a control character; expected a command in one line")
+        expected = "expected a file in /etc/cron.d, in /etc/cron.daily or the like, or a crontab in /var/spool/cron"
+        problems += [f"--cron is {each!r}; {expected}" for each in self.cron if not CRON_FILE.fullmatch(each)]
         if problems:
             raise WizardError("nothing was changed", problems)
-        asked = None if checks is None else tuple(dict.fromkeys(checks))
-        names = tuple(dict.fromkeys(map(unit_name, units)))
-        made = cls(
-            names, ip, asked, name, tuple(dict.fromkeys(nodes)), folders or FolderRequest(), needs or NeedsRequest()
+        units, nodes, cron = (
+            tuple(dict.fromkeys(each)) for each in (map(unit_name, self.units), self.nodes, self.cron)
         )
-        return replace(made, test=test and test.strip())
-
-    def with_cron(self, files: Sequence[str]) -> ProtectRequest:
-        """Return the wish with further files of cron. Raise WizardError with all mistakes."""
-        expected = "expected a file in /etc/cron.d, in /etc/cron.daily or the like, or a crontab in /var/spool/cron"
-        if problems := [f"--cron is {each!r}; {expected}" for each in files if not CRON_FILE.fullmatch(each)]:
-            raise WizardError("nothing was changed", problems)
-        return replace(self, cron=tuple(dict.fromkeys((*self.cron, *files))))
+        made = replace(self, units=units, ip=ip, checks=checks, nodes=nodes, cron=cron)
+        return replace(
+            made, access=self.access.checked(), folders=self.folders.checked(), test=self.test and self.test.strip()
+        )
 
     def is_about(self, service: Service) -> bool:
         names = {*service.units, *map(unit_name, (service.name, *service.members))}
@@ -110,12 +167,23 @@ class ProtectRequest:
     @property
     def line(self) -> str:
         """The command as people type it."""
-        options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
-        words = [word for option, values in options.items() for value in values if value for word in (option, value)]
-        words += self.access.words
-        words += [word for each in self.cron for word in ("--cron", each)]
-        words += [*self.folders.words, *self.needs.words, *(() if self.test is None else ("--test", self.test))]
-        return command_line(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
+        uses = sorted(self.uses, key=lambda each: each == ("--no-check",))
+        return command_line(("crm", "protect", *self.units, *(word for each in uses for word in each)))
+
+
+def read_address_and_checks(ip: str, checks: Checks, problems: list[str]) -> tuple[str, Checks]:
+    """Return both in their usual form. Add their mistakes to `problems`."""
+    try:
+        # The prefix length is always that of the node's network.
+        ip = ip and str(ipaddress.ip_interface(ip).ip)
+    except ValueError:
+        problems.append(f"the address is {ip!r}; expected one such as 192.0.2.10")
+    for check in checks or ():
+        try:
+            url_of(check)
+        except ValueError as error:
+            problems.append(str(error))
+    return ip, None if checks is None else tuple(dict.fromkeys(checks))
 
 
 def _mistake(unit: str) -> str:

@@ -9,6 +9,9 @@ from crm.shell.lab import cluster
 
 pytestmark = [pytest.mark.extended, pytest.mark.integration, browsing.NEEDS, pytest.mark.needs("systemd")]
 UNIT = "[Service]\nExecStart=/usr/bin/python3 -m http.server -d /usr/share/doc 8080\n[Install]\nWantedBy=multi-user.target\n"
+# The nodes have no cron. The form only has to take the file away from it.
+CRON = r"""printf '#!/bin/sh\nexec sleep infinity\n' > /usr/sbin/cron; chmod 755 /usr/sbin/cron
+mkdir -p /etc/cron.d /var/spool/cron/crontabs; touch /etc/crontab; echo '@yearly root true' > /etc/cron.d/shop"""
 
 
 def test_the_form_protects_a_unit_and_gives_it_back() -> None:
@@ -28,11 +31,16 @@ def test_the_form_protects_a_unit_and_gives_it_back() -> None:
         expect(page.get_by_role("alert")).to_contain_text("n2: shop.service is not installed")
         look(page, "protect-form")
         on("n2", "cat > /etc/systemd/system/shop.service")
+        for node in ("n1", "n2"):
+            on(node, CRON)
+        fill(page, {"Cron jobs": "/etc/cron.d/shop"})
         press(page, "Show the plan")
+        expect(page.locator(".command")).to_contain_text("--cron /etc/cron.d/shop")
         expect(page.locator(".command")).to_contain_text(f"crm protect shop.service --ip {lab.service_address}")
         browsing.photograph(page, "protect-plan")
         press(page, "Commit")
         expect(page.locator("#state")).to_contain_text("n2 gets an answer")
+        assert on("n1", "systemctl is-active cron-of-shop; grep -c yearly /etc/cron.d/shop").split() == ["active", "0"]
         look(page, "protect-done")
         page.goto("/")
         expect(page.locator("tr.d0 .address")).to_have_text(lab.service_address)

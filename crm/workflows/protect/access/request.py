@@ -1,33 +1,76 @@
 """What a user asks of `crm protect` about the probe port and the DNS name."""
 
 import re
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
-from typing import Final
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Annotated, Final, Self
 
-from agents.network.names import settings
-from crm.workflows.wizards.recipes import WizardError
+from crm.workflows.protect.options import Kind, Option, Request
+lazy from agents.network.names import settings
+lazy from crm.workflows.wizards.recipes import WizardError
 
 NONE: Final = "none"
 """The value that removes a port, a name, its servers or its command."""
 MAX_KEY: Final = 16 << 10
+_option = partial(
+    Option,
+    kinds=Kind.SERVICES,
+    elsewhere="A probe port and a name come in a second step:  crm protect RESOURCE OPTIONS",
+)
 
 
 @dataclass(frozen=True, slots=True)
-class AccessRequest:
+class AccessRequest(Request):
     """An empty value keeps what the service has. `key`: the content of `key_file`."""
 
-    port: str = ""
-    name: str = ""
-    addresses: tuple[str, ...] = ()
-    servers: tuple[str, ...] = ()
-    ttl: str = ""
-    command: str = ""
+    port: Annotated[
+        str,
+        _option(
+            "--probe-port PORT",
+            "Only the node that serves answers there. none: remove it.",
+            "Probe port",
+            note="Only the node that serves answers a load balancer there. none removes it",
+        ),
+    ] = ""
+    name: Annotated[
+        str,
+        _option(
+            "--dns-name NAME",
+            "A name that leads to the node that serves. none: remove it.",
+            "DNS name",
+            hint="shop.example.com",
+        ),
+    ] = ""
+    addresses: Annotated[
+        tuple[str, ...],
+        _option(
+            "--dns-address NODE=ADDRESS",
+            "Where clients reach a node. Repeatable.",
+            "DNS addresses",
+            hint="such as alpha=203.0.113.1 beta=198.51.100.1",
+        ),
+    ] = ()
+    servers: Annotated[
+        tuple[str, ...],
+        _option("--dns-server SERVER", "It takes the updates. Default: that of the SOA record.", "DNS servers"),
+    ] = ()
+    key_file: Annotated[str, _option("--dns-key FILE", "The output of tsig-keygen or keymgr -t.", "DNS key")] = ""
+    ttl: Annotated[
+        str,
+        _option(
+            "--dns-ttl SECONDS",
+            "The record's TTL. Default: 30.",
+            "DNS TTL",
+            note="Seconds that it adds to a failover. Default: 30",
+        ),
+    ] = ""
+    command: Annotated[
+        str, _option("--dns-command COMMAND", "It writes the record instead, and runs as root.", "DNS command")
+    ] = ""
     key: str = field(default="", repr=False)
-    key_file: str = ""
 
-    def checked(self) -> AccessRequest:
-        """Return the wish with the usual spelling of its values. Raise WizardError with all mistakes."""
+    def checked(self) -> Self:
         problems: list[str] = []
 
         def read(reader: Callable[[str], object], text: str) -> str:
@@ -37,17 +80,18 @@ class AccessRequest:
                 problems.append(str(error))
                 return ""
 
-        made = AccessRequest(
-            read(_read_port, self.port),
-            read(settings.read_name, self.name),
-            tuple(
+        made = replace(
+            self,
+            port=read(_read_port, self.port),
+            name=read(settings.read_name, self.name),
+            addresses=tuple(
                 read(lambda word: settings.text_of(settings.read_addresses([word])), each) for each in self.addresses
             ),
-            tuple(read(settings.read_server, each) for each in self.servers),
-            read(settings.read_ttl, self.ttl),
-            self.command.strip(),
-            self.key.removeprefix("\ufeff").strip(),
-            self.key_file or "FILE" * bool(self.key),
+            servers=tuple(read(settings.read_server, each) for each in self.servers),
+            key_file=self.key_file or "FILE" * bool(self.key),
+            ttl=read(settings.read_ttl, self.ttl),
+            command=self.command.strip(),
+            key=self.key.removeprefix("\ufeff").strip(),
         )
         mistakes = (
             (NONE in (self.ttl, *self.addresses), "none removes only a port, a name, its servers or its command"),
@@ -66,19 +110,6 @@ class AccessRequest:
         return bool(
             self.name not in ("", NONE) or self.addresses or self.servers or self.ttl or self.command or self.key
         )
-
-    @property
-    def words(self) -> list[str]:
-        options: dict[str, Sequence[str]] = {
-            "--probe-port": [self.port],
-            "--dns-name": [self.name],
-            "--dns-address": self.addresses,
-            "--dns-server": self.servers,
-            "--dns-key": [self.key_file],
-            "--dns-ttl": [self.ttl],
-            "--dns-command": [self.command],
-        }
-        return [word for option, values in options.items() for value in values if value for word in (option, value)]
 
 
 def _read_port(text: str) -> int:

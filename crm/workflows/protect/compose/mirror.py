@@ -37,7 +37,7 @@ def list_lacks(target: Target, name: str, pair: Sequence[str]) -> list[str]:
 
 def check_owners(target: Target, folders: Sequence[str], home: str, hosts: Mapping[str, Host]) -> Iterator[str]:
     """Yield the owners whose files could get another number on the spare, or on their way back."""
-    scope = Scope(FolderRequest.of(folders).added)
+    scope = Scope(FolderRequest.of(tuple(folders)).added)
     owners = [each.split(":") for each in inventory.ask(target, [home], scope, home)[home].owners]
     yield from _compare("user", (user for user, _ in owners), home, {node: each.users for node, each in hosts.items()})
     yield from _compare("group", (one for _, one in owners), home, {node: each.groups for node, each in hosts.items()})

@@ -42,4 +42,4 @@ class ComposeRequest:
         """Return the wish for the volume. A further folder of the user may contain some that were found."""
         named = list(dict.fromkeys((*found, *self.data.folders[1:])))
         outer = [each for each in named if set(named).isdisjoint(map(str, PurePosixPath(each).parents))]
-        return DataRequest.of(outer, self.data.size, self.data.devices, home)
+        return DataRequest.of(tuple(outer), self.data.size, self.data.devices, home)

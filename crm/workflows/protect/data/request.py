@@ -1,32 +1,60 @@
 """What a user asks of `crm protect --data`."""
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
-from pathlib import PurePosixPath
-from typing import Final
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Annotated, Final, Self
+lazy from pathlib import PurePosixPath
 
-from agents.storage.drbd import facts
-from crm.workflows.wizards.recipes import WizardError
+from crm.workflows.protect.folders.request import SourceNode
+from crm.workflows.protect.options import Kind, Option, Request
+lazy from agents.storage.drbd import facts
+lazy from crm.workflows.wizards.recipes import WizardError
 
-_SIZE: Final = re.compile(r"([1-9][0-9]{0,6}) ?([MGT])(?:i?B)?", re.IGNORECASE)
+_SIZE: Final = r"(?i)([1-9][0-9]{0,6}) ?([MGT])(?:i?B)?"
+_option = partial(Option, kinds=~Kind.MACHINES)
 
 
 @dataclass(frozen=True, slots=True)
-class DataRequest:
-    """`devices`: each is DEVICE for both nodes, or NODE=DEVICE. `source`: the node whose folders count."""
+class DataRequest(Request):
+    """`devices`: each is DEVICE for both nodes, or NODE=DEVICE."""
 
-    folders: tuple[str, ...] = ()
-    size: str = ""
-    devices: tuple[str, ...] = ()
-    source: str = ""
+    folders: Annotated[
+        tuple[str, ...],
+        _option(
+            "--data FOLDER",
+            "Move it onto DRBD: no flushed write is lost. Repeatable.",
+            "Data",
+            hint="such as /var/lib/shop",
+            note="Folders that move onto DRBD, so that no flushed write is lost. The application stops for a moment",
+            usual=True,
+        ),
+    ] = ()
+    size: Annotated[
+        str,
+        _option(
+            "--data-size SIZE",
+            "The size of that volume, such as 20G.",
+            "Size for the data",
+            hint="default: three times as much, and at least 1G",
+        ),
+    ] = ""
+    devices: Annotated[
+        tuple[str, ...],
+        _option(
+            "--data-device [NODE=]DEVICE",
+            "An empty device for it. Repeatable.",
+            "Devices for the data",
+            hint="such as /dev/sdb or alpha=/dev/sdb",
+        ),
+    ] = ()
+    source: SourceNode = ""
 
-    @classmethod
-    def of(cls, folders: Sequence[str], size: str = "", devices: Sequence[str] = (), source: str = "") -> DataRequest:
-        """Return the wish for what a user has typed. Raise WizardError with all mistakes."""
-        paths = tuple(dict.fromkeys(str(PurePosixPath(each)) for each in folders))
+    def checked(self) -> Self:
+        paths = tuple(dict.fromkeys(str(PurePosixPath(each)) for each in self.folders))
+        size, devices = self.size, tuple(self.devices)
         problems = list(facts.mistakes(paths))
-        if size and not _SIZE.fullmatch(size):
+        if size and not re.fullmatch(_SIZE, size):
             problems.append(f"--data-size is {size!r}; expected a size such as 500M or 20G")
         for each in devices:
             if not facts.DEVICE.fullmatch(_split(each)[1]):
@@ -37,7 +65,7 @@ class DataRequest:
             problems.append("--data-size and --data-device need --data FOLDER")
         if problems:
             raise WizardError("nothing was changed", problems)
-        return cls(paths, size, tuple(devices), source if paths else "")
+        return replace(self, folders=paths, devices=devices, source=self.source if paths else "")
 
     @property
     def size_bytes(self) -> int:
@@ -51,19 +79,9 @@ class DataRequest:
         given = dict(map(_split, self.devices))
         return given.get(node) or given.get("", "")
 
-    @property
-    def words(self) -> list[str]:
-        options = {
-            "--data": self.folders,
-            "--data-size": [self.size],
-            "--data-device": self.devices,
-            "--source": [self.source],
-        }
-        return [word for option, values in options.items() for value in values if value for word in (option, value)]
-
 
 def size_bytes(text: str) -> int:
-    if not (found := _SIZE.fullmatch(text)):
+    if not (found := re.fullmatch(_SIZE, text)):
         raise WizardError(f"the size is {text!r}; expected one such as 500M or 20G")
     return int(found[1]) << {"M": 20, "G": 30, "T": 40}[found[2].upper()]
 

@@ -1,40 +1,73 @@
 """What a user asks of the folders of a service."""
 
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
+from typing import Annotated, Self
 
-from agents.common.foreign_text import written_path
-from agents.storage.mirror.scope import is_within
+from crm.workflows.protect.options import Kind, Option, Request
+lazy from agents.common.foreign_text import written_path
+lazy from agents.storage.mirror.scope import is_within
+
+_option = partial(
+    Option,
+    kinds=Kind.UNITS,
+    elsewhere="--compose finds its folders itself, and takes further ones with --data FOLDER. "
+    "For a guest, folders come in a second step:  crm protect RESOURCE --folder PATH",
+)
+SourceNode = Annotated[
+    str, _option("--source NODE", "The node whose files count.", "Source", kinds=Kind.UNITS | Kind.CONTAINERS)
+]
 
 
 @dataclass(frozen=True, slots=True)
-class FolderRequest:
-    """A value that is None keeps what the service has. `source`: the node whose files count."""
+class FolderRequest(Request):
+    """A value that is None keeps what the service has."""
 
-    added: tuple[str, ...] = ()
-    removed: tuple[str, ...] = ()
-    exclude: tuple[str, ...] | None = None
-    reload_on: tuple[str, ...] | None = None
-    reload_with: str | None = None
-    source: str = ""
+    added: Annotated[
+        tuple[str, ...],
+        _option(
+            "--folder PATH",
+            "Keep this folder or file equal on all nodes. Repeatable.",
+            "Folders",
+            hint="such as /srv/shop /etc/shop",
+            note="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
+            usual=True,
+            key="folders",
+        ),
+    ] = ()
+    removed: Annotated[
+        tuple[str, ...],
+        _option(
+            "--no-folder PATH",
+            "No longer copy it. Repeatable.",
+            "No longer copy",
+            note="Each node keeps the files that it has",
+        ),
+    ] = ()
+    exclude: Annotated[
+        tuple[str, ...] | None,
+        _option("--exclude PATTERN", "Do not copy such files. Repeatable.", "Leave out", hint="such as *.tmp cache"),
+    ] = None
+    reload_on: Annotated[
+        tuple[str, ...] | None,
+        _option("--reload-on PATH", "Reload the service when this changes. Repeatable.", "Reload on"),
+    ] = None
+    reload_with: Annotated[
+        str | None, _option("--reload-with COMMAND", "The command for that. Default: systemd's.", "Reload with")
+    ] = None
+    source: SourceNode = ""
     lacks_volume: bool = False
     """Whether the plan has found that the nodes cannot have a volume. No advice then names one."""
 
-    @classmethod
-    def of(
-        cls,
-        added: Sequence[str] = (),
-        removed: Sequence[str] = (),
-        exclude: Sequence[str] = (),
-        reload_on: Sequence[str] = (),
-        reload_with: str | None = None,
-        source: str = "",
-    ) -> FolderRequest:
-        """Return the wish for what a user has typed. An empty word clears its list."""
-        patterns = tuple(dict.fromkeys(filter(None, exclude))) if exclude else None
-        triggers = _paths(filter(None, reload_on)) if reload_on else None
-        return cls(_paths(added), _paths(removed), patterns, triggers, reload_with, source)
+    def checked(self) -> Self:
+        """Return the request with plain paths. An empty word clears its list."""
+        exclude = self.exclude and tuple(dict.fromkeys(filter(None, self.exclude)))
+        triggers = self.reload_on and _paths(filter(None, self.reload_on))
+        return replace(
+            self, added=_paths(self.added), removed=_paths(self.removed), exclude=exclude, reload_on=triggers
+        )
 
     def leading_to(self, real: Mapping[str, str]) -> FolderRequest:
         """Return the wish with the real paths of some folders, also in the paths below them."""
@@ -45,19 +78,6 @@ class FolderRequest:
 
         exclude, reload_on = self.exclude and moved(self.exclude), self.reload_on and moved(self.reload_on)
         return replace(self, added=moved(self.added), exclude=exclude, reload_on=reload_on)
-
-    @property
-    def words(self) -> list[str]:
-        """The options as people type them."""
-        options = {
-            "--folder": self.added,
-            "--no-folder": self.removed,
-            "--exclude": () if self.exclude is None else self.exclude or ("",),
-            "--reload-on": () if self.reload_on is None else self.reload_on or ("",),
-            "--reload-with": () if self.reload_with is None else (self.reload_with,),
-            "--source": (self.source,) if self.source else (),
-        }
-        return [word for option, values in options.items() for value in values for word in (option, value)]
 
 
 def _paths(typed: Iterable[str]) -> tuple[str, ...]:

@@ -1,17 +1,17 @@
 """What a user asks of `crm protect` for a guest."""
 
-import ipaddress
 import re
-import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Final
+from functools import partial
+from typing import Annotated, Final, Self
+lazy import shlex
 
-from agents.common.net.health_check import url_of
-from agents.services.guests import run_line
-from agents.services.guests.facts import GUEST_NAME, MACHINE
-from crm.workflows.protect.request import NeedsRequest
-from crm.workflows.wizards.recipes import WizardError
+from crm.workflows.protect.options import Kind, Option, Request
+from crm.workflows.protect.request import Address, Checks, NeedsRequest, Nodes, read_address_and_checks
+lazy from agents.services.guests import run_line
+lazy from agents.services.guests.facts import GUEST_NAME, MACHINE
+lazy from crm.workflows.wizards.recipes import WizardError
 
 _FORMS: Final = {
     "publish": (r"(\S+:)?\d+(-\d+)?:\d+(-\d+)?(/(tcp|udp|sctp))?", "the node's port and the container's: 80:8080"),
@@ -19,25 +19,56 @@ _FORMS: Final = {
     "env": (r"[^=\s]+=.*", "NAME=VALUE"),
 }
 MAX_PORT: Final = 65535
+_JOINED: Final = ("image", "ip", "node", *_FORMS)
+"""The printed command spells these as podman does: `--image=IMAGE`."""
+_option = partial(Option, kinds=Kind.CONTAINERS, usual=True)
 
 
 @dataclass(frozen=True, slots=True)
-class GuestRequest:
-    """A value that is left out keeps what the guest has. `options`: those of `podman run`."""
+class GuestRequest(Request):
+    """A value that is left out keeps what the guest has. `checks` (): none."""
 
     agent: str
     name: str
-    nodes: tuple[str, ...] = ()
-    live: bool | None = None
-    ip: str = ""
-    image: str = ""
-    options: tuple[run_line.Option, ...] = ()
+    image: Annotated[
+        str,
+        _option("--image IMAGE", "The container's image.", "Image", note="For a new container. Each node must have it"),
+    ] = ""
+    ip: Address = ""
+    publish: Annotated[
+        tuple[str, ...],
+        _option(
+            "--publish PORT:INSIDE", "A port of the container. Repeatable.", "Ports", hint="such as 80:8080 443:8443"
+        ),
+    ] = ()
+    volume: Annotated[
+        tuple[str, ...],
+        _option("--volume FOLDER:INSIDE", "A folder for it. Repeatable.", "Folders", hint="such as /srv/shop:/data"),
+    ] = ()
+    env: Annotated[
+        tuple[str, ...],
+        _option("--env NAME=VALUE", "A variable for it. Repeatable.", "Variables", hint="such as MODE=live"),
+    ] = ()
+    nodes: Nodes = ()
+    live: Annotated[
+        bool | None,
+        Option(
+            "--live/--no-live",
+            "Whether the machine moves by live migration.",
+            "Live migration",
+            Kind.MACHINES,
+            choices=("default: as before, or yes for a new one", "yes", "no"),
+        ),
+    ] = None
+    checks: Checks = None
     needs: NeedsRequest = field(default_factory=NeedsRequest)
-    checks: tuple[str, ...] | None = None
-    """(): none."""
 
-    def checked(self) -> GuestRequest:
-        """Return the wish with its address in the usual form. Raise WizardError with all mistakes."""
+    @property
+    def options(self) -> list[run_line.Option]:
+        """Those of `podman run`."""
+        return [(name, value) for name in _FORMS for value in getattr(self, name)]
+
+    def checked(self) -> Self:
         problems = [
             f"--{name} is {value!r}; expected {_FORMS[name][1]}"
             for name, value in self.options
@@ -47,18 +78,10 @@ class GuestRequest:
         problems += [f"the port is {port}; expected one from 1 to {MAX_PORT}" for port in ports]
         if not GUEST_NAME.fullmatch(self.name):
             problems.append(f"the name is {self.name!r}; expected one of letters, digits and _.+- such as web1")
-        try:
-            ip = self.ip and str(ipaddress.ip_interface(self.ip).ip)
-        except ValueError:
-            problems.append(f"the address is {self.ip!r}; expected one such as 192.0.2.10")
-        for check in self.checks or ():
-            try:
-                url_of(check)
-            except ValueError as error:
-                problems.append(str(error))
+        ip, checks = read_address_and_checks(self.ip, self.checks, problems)
         if problems:
             raise WizardError("nothing was changed", problems)
-        return replace(self, ip=ip, checks=self.checks and tuple(dict.fromkeys(self.checks)))
+        return replace(self, ip=ip, checks=checks)
 
     @property
     def again(self) -> str:
@@ -67,20 +90,8 @@ class GuestRequest:
 
     @property
     def line(self) -> str:
-        options = (("image", self.image), ("ip", self.ip), *self.options, *(("node", each) for each in self.nodes))
-        checks = (
-            ["--no-check"] if self.checks == () else [word for each in self.checks or () for word in ("--check", each)]
-        )
-        live = {None: [], True: ["--live"], False: ["--no-live"]}[self.live]
-        return shlex.join(
-            (
-                *self.again.split(),
-                *run_line.words_of(each for each in options if each[1]),
-                *live,
-                *checks,
-                *self.needs.words,
-            )
-        )
+        uses = (["=".join(each)] if each[0][2:] in _JOINED else each for each in self.uses)
+        return shlex.join((*self.again.split(), *(word for each in uses for word in each)))
 
     def applied_to(self, parameters: Mapping[str, str], old_ip: str) -> dict[str, str]:
         """Return the agent's parameters. An option replaces the one for the same port, folder or variable inside."""

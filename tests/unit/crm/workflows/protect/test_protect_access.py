@@ -8,7 +8,6 @@ import pytest
 from test_protect_plans import IP, Nodes
 
 from crm.admin.editing.configuration import Configuration
-from crm.console.forms import access as form
 from crm.console.forms import protecting
 from crm.policy import service_parts
 from crm.workflows.driver.plan import Work
@@ -117,15 +116,6 @@ def test_the_present_records_are_judged() -> None:
         site.lead(**NAME)
 
 
-def test_the_form_gives_the_same_wish_and_no_key_in_its_command() -> None:
-    fields = {"dns-name": NAME["name"], "dns-address": " ".join(NAME["addresses"]), "dns-key": NAME["key"]}
-    assert form.wish(fields) == AccessRequest(**NAME).checked() and form.wish(fields).words[-2:] == [
-        "--dns-key",
-        "FILE",
-    ]
-    assert not form.wish({}).words
-
-
 def test_the_consoles_form_protects_with_both() -> None:
     site = Site()
     site.edit = Configuration(site.edit.root)
@@ -133,4 +123,5 @@ def test_the_consoles_form_protects_with_both() -> None:
     page = protecting.protect(SimpleNamespace(target=site, cib=site.edit.base))
     work = page.write(site.edit, {"units": "shop", "probe-port": "8099", **fields})
     assert "shop.service shop-probe shop-dns" in site.edit.text() and SECRET not in work.line
+    assert work.line.endswith("--dns-key FILE")
     assert work.actions[0].text == "Give each node the key of shop-dns."

@@ -45,17 +45,17 @@ def test_written_options_are_read_back(options: list[run_line.Option]) -> None:
 
 def test_a_wish_changes_only_its_own_options_and_ports_follow_the_address() -> None:
     before = {"options": "--memory 1g -p 192.0.2.1:80:80 -e A=1 -e B=1"}
-    wish = GuestRequest(CONTAINER, "web", ip="192.0.2.2", options=(("env", "A=x y"), ("publish", "443:443")))
+    wish = GuestRequest(CONTAINER, "web", ip="192.0.2.2", env=("A=x y",), publish=("443:443",))
     after = wish.applied_to(before, "192.0.2.1")
     assert (
-        after["options"] == "--memory=1g --publish=192.0.2.2:80:80 --env=B=1 '--env=A=x y' --publish=192.0.2.2:443:443"
+        after["options"] == "--memory=1g --publish=192.0.2.2:80:80 --env=B=1 --publish=192.0.2.2:443:443 '--env=A=x y'"
     )
     assert wish.applied_to(after, "192.0.2.2") == after
 
 
 def test_all_mistakes_of_a_wish_are_named() -> None:
     with pytest.raises(WizardError, match=r"(?s)--volume.*70000.*the name.*the address"):
-        GuestRequest(CONTAINER, "7", ip="x", options=(("volume", "/data"), ("publish", "70000:80"))).checked()
+        GuestRequest(CONTAINER, "7", ip="x", volume=("/data",), publish=("70000:80",)).checked()
 
 
 @pytest.mark.parametrize("packed", ["", "******", "AAAA", definition.pack("<domain><name>other</name></domain>")])

@@ -71,7 +71,7 @@ def test_each_name_of_a_database_means_its_primary_and_its_address(name):
     site.settle()
     assert not site.protect("shop", IP, needs=NeedsRequest((name,))).questions
     assert site.needs() == [("shop", "db-copies", False), ("shop", "db-ip", False)]
-    for wish in (DB, None):
+    for wish in (DB, NeedsRequest()):
         site.protect(needs=wish)
         assert not site.edit.changed
 

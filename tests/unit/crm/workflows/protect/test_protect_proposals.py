@@ -261,7 +261,7 @@ def test_jobs_stay_if_a_node_has_no_cron_or_has_jobs_of_others_in_the_file(spare
 @pytest.mark.parametrize("file", ["/etc/crontab", "/etc/cron.d/../shadow", "/etc/cron.d/a\n", "shop", "/etc/cron.d/.a"])
 def test_only_files_of_cron_can_be_named(file):
     with pytest.raises(WizardError, match="nothing was changed"):
-        ProtectRequest.of(["shop"]).with_cron([file])
+        ProtectRequest.of(["shop"], cron=[file])
 
 
 def test_a_preview_says_whose_plan_it_shows():
