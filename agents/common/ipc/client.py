@@ -132,15 +132,7 @@ class Client:
         return {"reason": reason} if answer and answer.get("takes_reason") else {}
 
     def _exchange(self, method: str, params: dict[str, Any]) -> Any:
-        user = acting_user()
-        try:
-            return self._ask(method, {**params, AS_USER: user or params.get(AS_USER)})
-        except ApiError as error:
-            return self._ask(method, self._second_try(error, user, method, params))
-
-    def _second_try(self, error: ApiError, user: str, method: str, params: dict[str, Any]) -> dict[str, Any]:
-        """Return the parameters with which a refused request is sent again, or raise its error."""
-        raise error
+        return self._ask(method, {**params, AS_USER: acting_user() or params.get(AS_USER)})
 
     def _ask(self, method: str, params: dict[str, Any]) -> Any:
         self._begin(self.timeout_s)
@@ -162,15 +154,8 @@ class Client:
 
         The connection then belongs to the subscription, and `close()` ends both.
         """
-        user = acting_user()
-        try:
-            yield from self._events(method, {**params, AS_USER: user or params.get(AS_USER)})
-        except ApiError as error:
-            yield from self._events(method, self._second_try(error, user, method, params))
-
-    def _events(self, method: str, params: dict[str, Any]) -> Iterator[Any]:
         self._begin(self.timeout_s)
-        request = self._send(method, params)
+        request = self._send(method, {**params, AS_USER: acting_user() or params.get(AS_USER)})
         self._begin(None)
         while True:
             answer = self._answer(request)

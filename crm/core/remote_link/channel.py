@@ -107,8 +107,7 @@ class Stream(asyncio.Protocol):
             return
         if not self._over and not self.problem:
             self._end("")
-            if not self._transport.is_closing():  # After a second call, `abort` fails in Python 3.11.2.
-                self._transport.close()
+            self._transport.close()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CLOSING_S):
                     await self._closed.wait()

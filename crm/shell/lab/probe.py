@@ -54,7 +54,6 @@ class Probe:
     async def fetch(self) -> str | None:
         """Request the page once. Return the node that answered, or None."""
         try:
-            # wait_for can lose a cancellation that comes together with the result (Python 3.11).
             async with asyncio.timeout(FETCH_LIMIT_S):
                 return await self._fetch()
         except OSError, TimeoutError, ValueError:

@@ -275,7 +275,8 @@ class Cluster:
             case "membership":
                 return {"members": [{"name": "n1"}, {"name": "n2"}]}
             case "messaging.query":
-                return {"evidence_detail": self.disk}
+                standing = forecast.standing_document(forecast.whole({1: 1, 2: 1}, 2, Rules(wait_for_all=True)))
+                return {"evidence_detail": self.disk, "standing": standing, "names": {"1": "n1", "2": "n2"}}
         return {}
 
     def close(self) -> None:

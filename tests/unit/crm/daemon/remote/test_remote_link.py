@@ -128,7 +128,7 @@ def test_an_end_gives_signs_of_life_while_it_receives_a_large_object(monkeypatch
 
 
 def test_both_ends_may_close_at_the_same_time() -> None:
-    """Python 3.11.2 of Debian 12 forgets the TLS connection at the second `close`, and then `abort` fails."""
+    """asyncio must not forget the TLS connection at the second `close`, or else `abort` fails."""
 
     class Closing(asyncio.Transport):
         aborted = False
