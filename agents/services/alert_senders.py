@@ -26,6 +26,11 @@ from email.utils import formatdate, make_msgid, mktime_tz, parsedate_tz
 from pathlib import Path
 from typing import Final
 
+if not __package__:  # An isolated Python need not have Vigil on its path.
+    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+
+from agents.common import secret_input
+
 STEP_LIMIT_S: Final = 8.0
 """Time limit in seconds for the connection, and for each answer."""
 TIMEOUT: Final = "VIGIL_ALERT_TIMEOUT_MS"
@@ -354,9 +359,10 @@ def _secret(parameters: Mapping[str, str], name: str) -> str:
     if not path:
         raise Wrong(f"{name} is missing; expected a file whose first line is the secret")
     try:
-        return Path(path).read_text(encoding="utf-8").partition("\n")[0].strip()
-    except OSError as error:
-        raise Wrong(f"{name} {path!r} cannot be read: {error.strerror}") from None
+        # Sites have such files with stray blanks. If these counted, their alerts would end unnoticed.
+        return secret_input.read(path, first_line=True).strip()
+    except secret_input.SecretError as error:
+        raise Wrong(f"{name}: {error}") from None
 
 
 def main() -> int:

@@ -18,13 +18,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from agents.common import secret_input
 from agents.common.foreign_text import command_line
 from agents.common.linux import durable
 from crm.config.certificates import END, Authorities, Credentials, Role
 from messaging.errors import SetupError
 from messaging.wire import keyring
 
-MAX_BYTES: Final = 256 * 1024
 BROWSER_LIMIT: Final = datetime.timedelta(days=800)
 """Lifetime of a certificate that browsers check. Safari refuses more than 825 days (support.apple.com/103769)."""
 
@@ -64,7 +64,9 @@ def load(path: Path) -> Credentials:
     try:
         with path.open("rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
-            text = file.read(MAX_BYTES).decode("ascii", "replace")
+            text = secret_input.read_from(file, str(path))
+    except secret_input.SecretError as error:
+        raise CredentialsError(str(error)) from None
     except OSError as error:
         raise CredentialsError(f"cannot read the certificate {path}: {error.strerror}") from None
     if mode & 0o077:

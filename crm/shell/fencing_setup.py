@@ -3,14 +3,13 @@
 import getpass
 import sys
 from dataclasses import replace
-from pathlib import Path
 from typing import Final
 
 from agents.providers.table import PROVIDERS
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.target import Target
-from crm.shell import run_workflow
+from crm.shell import run_workflow, textfile
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
@@ -84,7 +83,7 @@ def _with_places(shell: Shell, request: Request) -> Request:
     if vote.startswith("/") or not vote:
         return replace(request, disk=vote)
     shell.say("\n    ".join((f"On {vote}, install Vigil and type:", *watchdogs.arbiter_commands(site.cluster, vote))))
-    certificate = request.certificate or text_of(
+    certificate = request.certificate or textfile.secret(
         _typed(shell, "Copy the file that it names to this machine. Its path here:")
     )
     return replace(request, arbiter=vote, certificate=certificate)
@@ -105,14 +104,6 @@ def _typed(shell: Shell, question: str, *, secret: bool = False) -> str:
         return getpass.getpass(f"{question} ") if secret else shell.read_answer(f"{question} ")
     except EOFError:
         raise ShellError(UNCHANGED) from None
-
-
-def text_of(path: str) -> str:
-    """Return the text of a file; "" without a path."""
-    try:
-        return Path(path).expanduser().read_text(encoding="utf-8-sig", errors="replace") if path else ""
-    except OSError as error:
-        raise ShellError(f"cannot read {path}: {error.strerror}") from None
 
 
 class Dialog(run_workflow.Dialog):

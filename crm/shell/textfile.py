@@ -13,6 +13,7 @@ lazy from urllib.request import urlopen
 
 from crm.cib import compressed, xml
 from crm.shell.session import ShellError
+lazy from agents.common import secret_input
 
 MAX_BYTES: Final = 64 * 1024 * 1024
 """Maximum size of a file.
@@ -54,7 +55,15 @@ def read(path: str) -> str:
     return decode(data, source)
 
 
-def limited(path: str | Path, limit: int = MAX_BYTES) -> bytes:
+def secret(path: str, *, first_line: bool = False) -> str:
+    """Return the secret in a file; "" without a path. Raise ShellError."""
+    try:
+        return secret_input.read(os.path.expanduser(path), first_line=first_line) if path else ""  # noqa: PTH111 - never raises
+    except secret_input.SecretError as error:
+        raise ShellError(str(error)) from None
+
+
+def limited(path: str | Path, limit: int) -> bytes:
     """Return the bytes of a file. Raise ShellError if there are more than `limit`, and OSError as `open` does."""
     with Path(path).open("rb") as file:
         data = file.read(limit + 1)

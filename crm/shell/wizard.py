@@ -39,7 +39,7 @@ def run(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mo
         raise ShellError(f"{recipe.name} changes the nodes at once; type in a shell:  crm script run {recipe.name} ...")
     if recipe.is_routed and values.get("password") == "-":
         try:
-            values = {**values, "password": secret_input.read("password")}
+            values = {**values, "password": secret_input.ask("password")}
         except ValueError as error:
             raise ShellError(str(error)) from None
     if not (recipe.is_database or (recipe.is_routed and shell.session.live and not shell.collecting)):

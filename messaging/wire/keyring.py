@@ -16,6 +16,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from agents.common import secret_input
 from agents.common.foreign_text import command_line
 from agents.common.linux.durable import write_atomically
 from messaging.errors import SetupError
@@ -98,9 +99,9 @@ def generate(key_id: int = 1) -> str:
 def load(path: Path) -> Keyring:
     """Read a key file. Raise SetupError if it cannot be read, if others may read it, or if lines are wrong."""
     try:
-        with path.open(encoding="utf-8-sig") as file:
+        with path.open("rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
-            text = file.read(64 * 1024)
+            text = secret_input.read_from(file, str(path))
     except FileNotFoundError:
         raise SetupError(
             f"cannot read the key file {path}: it does not exist. Copy it from another node of the cluster. "
@@ -114,8 +115,8 @@ def load(path: Path) -> Keyring:
         ) from None
     except OSError as error:
         raise SetupError(f"cannot read the key file {path}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise SetupError(f"{path} is not a key file: expected lines of 'ID HEX'") from None
+    except secret_input.SecretError as error:
+        raise SetupError(f"this is not a key file: {error}") from None
     if mode & 0o077:
         repair = command_line(("chmod", "600", path))
         raise SetupError(f"{path} has mode {mode:04o}, others could read the keys; expected 0600: {repair}")

@@ -135,7 +135,7 @@ def read_server(text: str) -> Server:
 
 def read_key(text: str) -> Key:
     """Return the key in the output of `tsig-keygen` or `keymgr -t`, or in the form ALGORITHM:NAME:SECRET."""
-    text = text.removeprefix("\ufeff").strip()
+    text = "\n".join(text.removeprefix("\ufeff").strip().splitlines())
     # A form's field has lost its line ends. Then a comment cannot be told from what follows it.
     plain = re.sub(r"(?m)(?:^|\s)(?:#|//).*$", "", text) if "\n" in text else text
     short = re.fullmatch(r"(?:#\s*)?([\w-]+):([^\s:]+):([^\s:]+)", text)

@@ -95,7 +95,7 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
             "cluster": loaded.cluster_name,
             "made_s": int(time.time()),
             "vigil.toml": Path(config).read_text("utf-8-sig"),
-            "keys": Path(loaded.key_file).read_text("utf-8-sig"),
+            "keys": textfile.secret(str(loaded.key_file)),
             "certificate": Path(certificate).read_text("ascii") if certificate else "",
             "cib": xml.to_bytes(cib).decode(),
             "secrets": secrets,
@@ -239,13 +239,7 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
 def _password(file: str, *, new: bool) -> str:
     """Return the password, from a file or from the terminal. Raise ShellError if there is neither."""
     if file:
-        try:
-            text = sys.stdin.readline() if file == "-" else textfile.limited(file).decode("utf-8-sig")
-        except OSError as error:
-            raise ShellError(f"cannot read the password from {file}: {error.strerror}") from None
-        except UnicodeDecodeError:
-            raise ShellError(f"{file} is not saved as UTF-8; expected a text file with the password") from None
-        return text.split("\n", 1)[0].rstrip("\r")
+        return textfile.secret(file, first_line=True)
     if not sys.stdin.isatty():
         raise ShellError("the backup is encrypted: name a file with its password (--password-file FILE)")
     given = getpass.getpass("Password of the backup: ")

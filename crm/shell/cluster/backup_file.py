@@ -58,8 +58,12 @@ def unpack(data: bytes, password: str) -> dict[str, Any]:
         raise ShellError("this is no backup; expected a file that `crm cluster backup` wrote")
     head = len(magic)
     salt, nonce = data[head : head + SALT_BYTES], data[head + SALT_BYTES : head + SALT_BYTES + NONCE_BYTES]
+    sealed = data[head + SALT_BYTES + NONCE_BYTES :]
     try:
-        text = AESGCM(_key(magic, password, salt)).decrypt(nonce, data[head + SALT_BYTES + NONCE_BYTES :], magic)
+        try:
+            text = AESGCM(_key(magic, password, salt)).decrypt(nonce, sealed, magic)
+        except InvalidTag:  # Backups of 0.6.0 have a byte-order mark from standard input in their password.
+            text = AESGCM(_key(magic, f"\ufeff{password}", salt)).decrypt(nonce, sealed, magic)
         unpacker = zlib.decompressobj(wbits=31)
         plain = unpacker.decompress(text, MAX_BYTES)
         document = json.loads(plain)

@@ -1,6 +1,5 @@
 """Implement `crm cluster init`, `join`, and the commands that prepare a cluster."""
 
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -12,6 +11,7 @@ import typer
 from lxml import etree
 
 from crm.api.status_answer import StatusAnswer
+from crm.shell import textfile
 from crm.shell.cluster import init_options as options
 from crm.shell.cluster import service
 from crm.shell.cluster.daemons import answers, bring_up, running_processes
@@ -208,7 +208,7 @@ def join(
     if token:
         if config or key:
             raise ShellError("--token brings the configuration and the keys; leave --config and --key out")
-        given = handover.Token.parse(sys.stdin.readline() if token == "-" else token)
+        given = handover.Token.parse(textfile.secret(token, first_line=True) if token == "-" else token)
         made = None
         if not repeated_setup.has_used(given, place, node, keys):
             check_replaceable(to, force=force, restarts=running is not None)

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from agents.common.ipc.errors import UNAVAILABLE, ApiError
+from crm.shell import textfile
 from crm.shell.cluster import nodes
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
@@ -82,7 +83,7 @@ def _has_joined(shell: Shell, node: str) -> bool:
 def _files(known: Any, config: str, node: str) -> dict[str, Any]:
     """Return what a node needs: the configuration, the keys, and the arbiter's certificate if there is one."""
     try:
-        files = {"vigil.toml": Path(config).read_text("utf-8-sig"), "keys": Path(known.key_file).read_text("utf-8-sig")}
+        files = {"vigil.toml": Path(config).read_text("utf-8-sig"), "keys": textfile.secret(str(known.key_file))}
         certificate = known.quorum.tie_breaker.certificate
         if certificate:
             files["certificate"] = Path(certificate).read_text("ascii")

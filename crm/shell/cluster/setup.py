@@ -145,17 +145,12 @@ def with_new_key(path: Path) -> str:
         raise ShellError(
             f"{path} has {len(known.keys)} keys, at most {keyring.MAX_KEYS} are of use; remove old ones first"
         )
-    return path.read_text(encoding="utf-8-sig").rstrip("\n") + "\n" + keyring.generate(free)
+    return textfile.secret(str(path)).rstrip("\n") + "\n" + keyring.generate(free)
 
 
 def read_keys(path: str) -> str:
     """Check a key file and return its text. Raise ShellError if it is invalid."""
-    try:
-        text = textfile.limited(path).decode("utf-8-sig").replace("\r\n", "\n")
-    except OSError as error:
-        raise ShellError(f"cannot read the key file {path}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise ShellError(f"{path} is not a key file: expected lines of 'ID HEX'") from None
+    text = textfile.secret(path)
     try:
         keyring.parse(text, path)
     except SetupError as error:

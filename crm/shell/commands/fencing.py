@@ -14,7 +14,7 @@ from crm.admin.verbs.target import Target
 from crm.api.client import Client
 from crm.api.status_answer import FenceRequest
 from crm.health.status.fence_notices import on_due_in_words
-from crm.shell import for_programs
+from crm.shell import for_programs, textfile
 from crm.shell.commandline.level import make_level
 from crm.shell.for_programs import AsJson
 from crm.shell.session import FileSession, ShellError
@@ -62,14 +62,15 @@ def setup(
     """
     shell = shell_of(context)
     with for_programs.only_json(as_json):
+        chosen = ways.named(way) if way else fencing_setup.choose(shell)
         request = ways.Request(
-            way=ways.named(way) if way else fencing_setup.choose(shell),
+            way=chosen,
             places=ways.pairs(places or (), "NODE=DEVICE"),
             user=user,
-            password=password or fencing_setup.text_of(password_file).rstrip("\n"),
+            password=password or textfile.secret(password_file, first_line=not chosen.is_rented).rstrip("\n"),
             options=ways.pairs(option or (), "NAME=VALUE"),
             arbiter=arbiter,
-            certificate=fencing_setup.text_of(certificate),
+            certificate=textfile.secret(certificate),
             disk=disk,
             timeout_s=timeout_s,
             deadtime_s=deadtime_s,

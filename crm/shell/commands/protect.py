@@ -11,8 +11,8 @@ from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 from crm.workflows.protect.command import OPTIONS, planner
 from crm.workflows.protect.options import Option, Typed
-lazy from crm.shell.fencing_setup import text_of
 lazy from crm.shell.run_workflow import Dialog, carry_out
+lazy from crm.shell.textfile import secret
 
 app = typer.Typer(add_completion=False)
 
@@ -28,7 +28,7 @@ def protect(context: typer.Context, as_json: bool, **values: Any) -> None:
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
     typed = _typed(values)
-    plan = planner(typed, text_of(typed.get("--dns-key", "")))
+    plan = planner(typed, secret(typed.get("--dns-key", "")))
     work = carry_out(Dialog(shell := shell_of(context), "Still unprotected:"), plan, as_json=as_json)
     (shell.warn if as_json else shell.say)(f"To prove the failover by doing it:  crm drill {work.name}")
 

@@ -64,7 +64,7 @@ def work(given: Given) -> int:
 
 def _from_input(name: str) -> str:
     try:
-        return secret_input.read(name)
+        return secret_input.ask(name)
     except ValueError as error:
         usage(str(error))
 

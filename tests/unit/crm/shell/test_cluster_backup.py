@@ -74,6 +74,10 @@ def test_secrets_have_the_layout_that_the_daemons_read(tmp_path: Path) -> None:
     assert secret_parameters.revealed(operation, tmp_path).parameters == {"password": "o ho"}
 
 
+def test_a_backup_opens_whose_password_began_with_a_byte_order_mark() -> None:
+    assert backup_file.unpack(backup_file.pack(DOCUMENT, f"\ufeff{WORD}"), WORD) == DOCUMENT
+
+
 @pytest.mark.parametrize("names", [("..", "x"), ("db", "../x"), ("", "x"), ("db", "a\0b")])
 def test_the_name_of_a_secret_cannot_escape_its_folder(names: tuple[str, str]) -> None:
     with pytest.raises(ShellError, match="cannot be the names"):
@@ -85,7 +89,7 @@ def test_the_name_of_a_secret_cannot_escape_its_folder(names: tuple[str, str]) -
     [
         (["--as", "n3"], "the cluster has no node n3; it has n1, n2"),
         (["--as", "n1", "--node", "n4=10.0.0.4"], "the cluster has no node n4; it has n1, n2"),
-        (["--password-file", "nowhere"], "cannot read the password from nowhere: No such file"),
+        (["--password-file", "nowhere"], "cannot read nowhere: No such file"),
         (["--password-file", "utf-16"], "utf-16 is not saved as UTF-8"),
     ],
 )

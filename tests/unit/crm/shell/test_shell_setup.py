@@ -142,7 +142,7 @@ def test_an_invited_node_begins_with_the_votes_that_count_without_it(tmp_path: P
     ("break_it", "node", "said"),
     [
         (lambda folder: (folder / "keys").write_text("nonsense"), "n2", "expected 'ID HEX'"),
-        (lambda folder: (folder / "keys").unlink(), "n2", "cannot read the key file"),
+        (lambda folder: (folder / "keys").unlink(), "n2", "keys: No such file"),
         (lambda folder: (folder / "vigil.toml").write_text("[cluster"), "n2", "vigil.toml"),
         (lambda folder: (folder / "vigil.toml").unlink(), "n2", "cannot read"),
         (lambda folder: None, "n7", "has no node 'n7'; it has n1, n2"),
