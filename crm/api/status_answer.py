@@ -8,33 +8,11 @@ file has no daemon at all. No default says that something is good.
 from collections.abc import Mapping
 from typing import Any, Final, Protocol, Self
 
-import msgspec
-
-from agents.common.ipc import errors
-from agents.common.ipc.errors import ApiError
+from crm.api.record import Record
 
 
 class Caller(Protocol):
     def call(self, method: str, /, **params: Any) -> Any: ...
-
-
-class Record(msgspec.Struct, frozen=True):
-    """A message between processes."""
-
-    @classmethod
-    def decode(cls, sent: object) -> Self:
-        """Return the record for JSON values. Raise ApiError, with the place of the first value that does not fit."""
-        try:
-            return msgspec.convert(sent, cls)
-        except msgspec.ValidationError as error:
-            raise ApiError(errors.INVALID, f"the answer of the daemon cannot be read: {error}") from None
-
-    def changed(self, **fields: Any) -> Self:
-        return msgspec.structs.replace(self, **fields)
-
-    def to_json(self) -> dict[str, Any]:
-        found: dict[str, Any] = msgspec.to_builtins(self)
-        return found
 
 
 class Member(Record, frozen=True):

@@ -25,7 +25,7 @@ from crm.daemon.base.tasks import Tasks
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.node.assembly import Node
 from crm.workflows.steps import table
-from crm.workflows.steps.orders import Member, Values
+from crm.workflows.steps.orders import OF_PROGRAM, Member, Order, Values
 from crm.workflows.steps.table import Program, Step
 
 MakeJob = Callable[[Values, Member], Values]
@@ -40,9 +40,9 @@ class StepMethods(NodeMethods):
     def register(self) -> None:
         """Offer each method of the table that runs one step on one member."""
         for method, steps in table.METHODS.items():
-            if (program := steps[0].program).order is not None:
-                self.node.api.method(method, partial(self._answer, steps, program.order))
-                self.serve(program, program.job)
+            if kind := OF_PROGRAM.get(steps[0].program):
+                self.node.api.method(method, partial(self._answer, steps, kind))
+                self.serve(steps[0].program, kind.job)
 
     def serve(self, program: Program, job: MakeJob) -> None:
         """Run the steps of a program when a member asks for them."""
@@ -72,10 +72,11 @@ class StepMethods(NodeMethods):
             raise result
         return result
 
-    async def _answer(self, steps: tuple[Step, ...], read: Callable[[Call], Values], call: Call) -> Values:
-        order, offered = read(call), {each.name: each for each in steps}
+    async def _answer(self, steps: tuple[Step, ...], kind: type[Order], call: Call) -> Values:
+        node = call.need_text("node")
+        order, offered = kind.of_call(call).to_member(node), {each.name: each for each in steps}
         name = (call.need_text if len(steps) > 1 else call.text)("step", choices=tuple(offered))
-        return await self.on(call.need_text("node"), offered[name] if name else steps[0], order, name_of(call.peer))
+        return await self.on(node, offered[name] if name else steps[0], order, name_of(call.peer))
 
     async def _recorded(self, asked: Awaitable[Values], by: str, text: str) -> Values:
         try:

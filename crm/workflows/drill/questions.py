@@ -29,6 +29,7 @@ from crm.workflows.drill import names
 from crm.workflows.drill.drilled_service import DrilledService, refusal
 from crm.workflows.protect import nodes, ports
 from crm.workflows.protect.service import Service, allowed
+from crm.workflows.steps.orders import Application
 
 MAX_ADDRESSES: Final = 4
 """Each address that gives no answer costs a timeout for each of its ports."""
@@ -55,11 +56,11 @@ class Question:
         """Let a node ask. Return why the answer is not good, or ""."""
         if self.is_a_clients:
             return nodes.ask(target, asker, [self.check]).get(self.check, "")
-        order = {"ip": self.ip, "units": "", "stop": ""}
         if self.check == _NEIGHBOUR:
-            found = nodes.call(target, "application.inspect", asker, step="inspect", checks="", **order)
+            found = nodes.call(target, "application.inspect", asker, "inspect", Application(ip=self.ip))
             return "" if found["address"]["owner"] else "no machine has it"
-        sender = nodes.call(target, "application.inspect", asker, step="ask", checks=DNS_CHECK, **order)[DNS_CHECK]
+        order = Application(ip=self.ip, checks=(DNS_CHECK,))
+        sender = nodes.call(target, "application.inspect", asker, "ask", order)[DNS_CHECK]
         if not sender:
             return "no answer by UDP"
         return "" if ip_address(sender) == ip_address(self.ip) else f"the answer came from {sender}"

@@ -8,7 +8,6 @@ import contextlib
 import os
 import shlex
 import socket
-import subprocess
 import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -17,8 +16,10 @@ from typing import Any, Final
 from agents.checks.step_program import serve
 from agents.common.linux.devices import why_unfit
 from agents.common.linux.durable import write_atomically
+from agents.common.process import programs
 from agents.runner.paths import AgentPaths, first_existing
 from crm.workflows.fencing.ways import WAYS
+from crm.workflows.steps.orders import Fencing
 from fencing.poison import disk as pills
 from fencing.poison import settings, times
 from fencing.poison.command import DEFAULT_WATCHDOG
@@ -40,13 +41,12 @@ REFUSAL_S: Final = 0.5
 """Time to wait for the arbiter's refusal. With TLS 1.3 it comes after the handshake."""
 SOFTDOG: Final = "/etc/systemd/system/{}.d/softdog.conf"
 DRIVER: Final = "/etc/systemd/system/{}.d/watchdog-driver.conf"
-Job = Mapping[str, Any]
 
 
-def look(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def look(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Return the fields of `survey.Machine`."""
     paths, sbd = AgentPaths.from_environment(), settings.read()
-    device = job.get("watchdog") or config.watchdog.device or sbd.get("SBD_WATCHDOG_DEV") or DEFAULT_WATCHDOG
+    device = order.watchdog or config.watchdog.device or sbd.get("SBD_WATCHDOG_DEV") or DEFAULT_WATCHDOG
     missing = device == DEFAULT_WATCHDOG and not Path(device).exists()
     loadable = missing and "/softdog.ko" in _text(Path("/lib/modules", os.uname().release, "modules.dep"))
     systemd = Path("/run/systemd/system").is_dir()
@@ -104,9 +104,9 @@ def module_of(device: str, sysfs: Path = Path("/sys")) -> str:
     return module.resolve().name if (module / "initstate").exists() else ""  # Only loadable modules have that file.
 
 
-def disk(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def disk(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Return the ids of the quorum disk and of the pills on a device. Raise SetupError if it has anything else."""
-    path = job["disk"]
+    path = order.disk
     if problem := why_unfit(path):
         raise SetupError(problem)
     if not (Path(path).is_block_device() or Path(path).is_file()):
@@ -134,20 +134,20 @@ def disk(config: MessagingConfig, job: Job) -> dict[str, Any]:
     return found
 
 
-def format_disk(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def format_disk(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Make a quorum disk (`use` is `vote`) or mailboxes (`pills`), unless they are there."""
-    if not disk(config, job)[job["use"]]:
-        if job["use"] == "vote":
-            qdisk.make(job["disk"], config.cluster, "")
+    if not disk(config, order)[order.use]:
+        if order.use == "vote":
+            qdisk.make(order.disk, config.cluster, "")
         else:
-            pills.create(job["disk"], times.derive(job["timeout_s"])).close()
-    return disk(config, job)
+            pills.create(order.disk, times.derive(order.timeout_s)).close()
+    return disk(config, order)
 
 
-def arbiter(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def arbiter(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Raise SetupError unless the arbiter accepts this cluster's certificate from here."""
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", dir=config.run_dir) as file:
-        file.write(job["certificate"])
+        file.write(order.certificate)
         file.flush()
         try:
             context, cluster = client_context(file.name), certificates.cluster_of(Path(file.name))
@@ -155,30 +155,30 @@ def arbiter(config: MessagingConfig, job: Job) -> dict[str, Any]:
             raise SetupError("the certificate is not a file that vigil-arbiter add made") from None
     if cluster != config.cluster:
         raise SetupError(f"the certificate is for the cluster {cluster}; expected {config.cluster}")
-    host, port = split_target(job["arbiter"])
+    host, port = split_target(order.arbiter)
     try:
         with context.wrap_socket(socket.create_connection((host, port or DEFAULT_PORT), CONNECT_S)) as connection:
             local = connection.getsockname()[0] == connection.getpeername()[0]
             connection.settimeout(REFUSAL_S)
             with contextlib.suppress(TimeoutError):
                 connection.recv(1)
-                raise SetupError(f"the arbiter {job['arbiter']} refuses the certificate")
+                raise SetupError(f"the arbiter {order.arbiter} refuses the certificate")
     except OSError as error:
-        raise SetupError(f"the arbiter {job['arbiter']} cannot be used: {error.strerror or error}") from None
+        raise SetupError(f"the arbiter {order.arbiter} cannot be used: {error.strerror or error}") from None
     # The nodes of a lab may share one machine, and the arbiter with them.
     in_lab = all(each.host.startswith("127.") for node in config.nodes for each in node.endpoints)
     return {"local": local and not in_lab}
 
 
-def softdog(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def softdog(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Load the kernel's own watchdog, now and at each start. modules-load.d would skip it where it is blacklisted."""
     _load_at_each_start("softdog", SOFTDOG)
     return {}
 
 
-def driver(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def driver(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Load the driver of a hardware watchdog at each start. Ubuntu loads none by itself."""
-    if module := module_of(job["watchdog"]):
+    if module := module_of(order.watchdog):
         _load_at_each_start(module, DRIVER)
     return {}
 
@@ -196,10 +196,10 @@ def _load_at_each_start(module: str, drop_in: str) -> None:
     _run("systemctl", "daemon-reload")
 
 
-def watch(config: MessagingConfig, job: Job) -> dict[str, Any]:
+def watch(config: MessagingConfig, order: Fencing) -> dict[str, Any]:
     """Let this node obey poison pills, now and after each boot."""
     file = Path(next((each for each in settings.FILES if Path(each).exists()), settings.FILES[0]))
-    wanted = {"SBD_DEVICE": job["disk"], "SBD_WATCHDOG_DEV": job["watchdog"]}
+    wanted = {"SBD_DEVICE": order.disk, "SBD_WATCHDOG_DEV": order.watchdog}
     kept = [line for line in _text(file).splitlines() if not settings.parse(line).keys() & wanted.keys()]
     _write(file, "\n".join([*kept, *(f"{name}={shlex.quote(value)}" for name, value in wanted.items()), ""]))
     # vigild waits for an enabled watcher. One that cannot start would keep the node out after its next boot.
@@ -218,7 +218,7 @@ def _text(path: Path) -> str:
 
 
 def _failure(*command: str) -> str:
-    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    ended = programs.run(command)
     return f"{' '.join(command)} has failed: {' '.join(ended.stderr.split())}" if ended.returncode else ""
 
 
@@ -227,9 +227,13 @@ def _run(*command: str) -> None:
         raise SetupError(failure)
 
 
-STEPS: Final[Mapping[str, Callable[[MessagingConfig, Job], dict[str, Any]]]] = {
+STEPS: Final[Mapping[str, Callable[[MessagingConfig, Fencing], dict[str, Any]]]] = {
     each.__name__: each for each in (look, disk, arbiter, format_disk, softdog, driver, watch)
 }
 
 if __name__ == "__main__":
-    serve(lambda step, job: STEPS[step](load_resolved(Path(job["resolved"])), job), SetupError, pills.DiskError)
+    serve(
+        lambda step, job: STEPS[step](load_resolved(Path(job["resolved"])), Fencing.decode(job)),
+        SetupError,
+        pills.DiskError,
+    )

@@ -12,6 +12,7 @@ from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.target import Target
 from crm.api.status_answer import StatusAnswer
 from crm.workflows.fencing.ways import CONTROLLERS, DISK, HYPERVISORS, RENTED, WATCHDOG, WAYS, NotPossible, Way
+from crm.workflows.steps.orders import Fencing
 
 EXCLUSIVE: Final = ("arbiter", "qdisk")
 """The tie-breakers that give their vote to one half only."""
@@ -151,7 +152,8 @@ def look(target: Target, watchdogs: Mapping[str, str] | None = None) -> Site:
     machines = {}
     for name in () if problems else names:
         try:
-            found = target.call("fencing.inspect", node=name, step="look", watchdog=(watchdogs or {}).get(name, ""))
+            order = Fencing(watchdog=(watchdogs or {}).get(name, ""))
+            found = target.call("fencing.inspect", node=name, step="look", **order.to_params())
         except ApiError as error:
             if error.code == errors.PERMISSION_DENIED:
                 raise

@@ -19,6 +19,7 @@ from crm.workflows.driver.plan import Action
 from crm.workflows.fencing.plan import Plan, Statement, Trial, device, free_id, step
 from crm.workflows.fencing.survey import EXCLUSIVE, NOT_YET, Site
 from crm.workflows.fencing.ways import DISK, NotPossible, Request
+from crm.workflows.steps.orders import Fencing
 from fencing.devices import DEFAULT_TIMEOUT_MS
 from fencing.poison import times
 
@@ -87,7 +88,7 @@ def _third_vote(target: Target, site: Site, request: Request) -> Iterator[Action
         use = partial(_use_vote, site, {"type": "arbiter", "address": place}, request.certificate)
         yield step(f"Use the arbiter {place} as the third vote{instead}.", use, _VOTE_STAYS)
     else:
-        yield from _disk_steps(site, place, _on_all(target, site.machines, "disk", disk=place), "vote", 0)
+        yield from _disk_steps(site, place, _on_all(target, site.machines, "disk", Fencing(disk=place)), "vote", 0)
         use = partial(_use_vote, site, {"type": "qdisk", "device": place}, "")
         yield step(f"Use {place} as the third vote{instead}.", use, _VOTE_STAYS)
 
@@ -113,7 +114,7 @@ def _check_arbiter(target: Target, site: Site, request: Request) -> None:
             "Type this on the arbiter, copy the file that it names, and add --certificate FILE"
         )
         raise NotPossible(title, arbiter_commands(site.cluster, request.arbiter))
-    found = _on_all(target, site.machines, "arbiter", arbiter=request.arbiter, certificate=request.certificate)
+    found = _on_all(target, site.machines, "arbiter", Fencing(arbiter=request.arbiter, certificate=request.certificate))
     hosts = [name for name, each in found.items() if each["local"]]
     if hosts:
         raise NotPossible(
@@ -146,7 +147,7 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
         raise NotPossible(
             NOT_YET, [f"vigil-sbd on {', '.join(others)} watches other disks; see crm help reference/fence-devices"]
         )
-    found, timeout_s = _on_all(target, machines, "disk", disk=path), request.timeout_s or PILL_TIMEOUT_S
+    found, timeout_s = _on_all(target, machines, "disk", Fencing(disk=path)), request.timeout_s or PILL_TIMEOUT_S
     made_s = found[site.here]["timeout_s"]
     if made_s and request.timeout_s not in (0, made_s):
         raise NotPossible(NOT_YET, [f"{path} has a timeout of {made_s} s already, which the set-up does not change"])
@@ -155,7 +156,7 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
     steps += (
         step(
             f"Start vigil-sbd on {name}, with {each.watchdog}.",
-            partial(_prepare, name, "watch", disk=path, watchdog=each.watchdog),
+            partial(_prepare, name, "watch", Fencing(disk=path, watchdog=each.watchdog)),
             _WATCHDOG_STAYS,
         )
         for name, each in machines.items()
@@ -179,8 +180,8 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
 
 def _disk_steps(site: Site, path: str, found: Mapping[str, Any], use: str, timeout_s: int) -> Iterator[Action]:
     def make(target: Target) -> None:
-        _prepare(site.here, "format_disk", target, disk=path, use=use, timeout_s=timeout_s)
-        _need_same(path, _on_all(target, site.machines, "disk", disk=path))
+        _prepare(site.here, "format_disk", Fencing(disk=path, use=use, timeout_s=timeout_s), target)
+        _need_same(path, _on_all(target, site.machines, "disk", Fencing(disk=path)))
 
     _need_same(path, found)
     if not found[site.here][use]:
@@ -201,13 +202,13 @@ def _modules(site: Site) -> Iterator[Action]:
         if machine.softdog:
             yield step(
                 f"Load the kernel's own watchdog (softdog) on {name}, also after a boot.",
-                partial(_prepare, name, "softdog"),
+                partial(_prepare, name, "softdog", Fencing()),
                 "softdog stays where it is loaded, because it does nothing until a program uses it.",
             )
         elif machine.module:
             yield step(
                 f"Load the watchdog's driver ({machine.module}) on {name} after each boot.",
-                partial(_prepare, name, "driver", watchdog=machine.watchdog),
+                partial(_prepare, name, "driver", Fencing(watchdog=machine.watchdog)),
                 "The watchdog's driver is still loaded after each boot. It does nothing until a program uses it.",
             )
 
@@ -219,18 +220,18 @@ def _doubts(site: Site) -> Iterator[str]:
         yield "no watchdog resets a virtual machine while its host has paused it. If that can happen, fence by the host"
 
 
-def _prepare(node: str, name: str, target: Target, **job: object) -> None:
+def _prepare(node: str, name: str, order: Fencing, target: Target) -> None:
     try:
-        target.call("fencing.prepare", node=node, step=name, **job)
+        target.call("fencing.prepare", node=node, step=name, **order.to_params())
     except ApiError as error:
         raise NotPossible("the set-up has stopped, and can be repeated", [f"{node}: {error.message}"]) from None
 
 
-def _on_all(target: Target, nodes: Iterable[str], name: str, **job: str) -> dict[str, Any]:
+def _on_all(target: Target, nodes: Iterable[str], name: str, order: Fencing) -> dict[str, Any]:
     found, problems = {}, []
     for node in nodes:
         try:
-            found[node] = target.call("fencing.inspect", node=node, step=name, **job)
+            found[node] = target.call("fencing.inspect", node=node, step=name, **order.to_params())
         except ApiError as error:
             problems.append(f"{node}: {error.message}")
     if problems:

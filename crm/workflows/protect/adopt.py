@@ -22,7 +22,6 @@ from agents.common.foreign_text import command_line
 from agents.common.net.health_check import url_of
 from agents.common.secrecy import covered
 from agents.runner.systemd.units import unit_name
-from agents.services.units.facts import Order
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.resources import find, find_node, places, state_in
 from crm.admin.verbs.target import Target, local_node
@@ -43,6 +42,7 @@ from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.resources import Design
 from crm.workflows.protect.service import LEAVING, Service, allowed, constraint, ids, services, staying
 from crm.workflows.protect.work import SETTLED, refusal
+from crm.workflows.steps.orders import Application
 from crm.workflows.wizards.recipes import WizardError
 
 
@@ -76,11 +76,11 @@ class Takeover:
         files = self.files
         return files is not None and lack.node != (files.chosen or self.home) and files.scope.has(lack.path)
 
-    def order_for(self, node: str) -> Order:
+    def order_for(self, node: str) -> Application:
         units = self.found.machines[node].units
         running = [name for name in self.new_units if units[name].running]
         due = [name for name in self.design.units if units[name].enabled or units[name].restarting or name in running]
-        return Order(due, stop=() if node == self.home else running)
+        return Application(due, stop=() if node == self.home else running)
 
     def steps(self) -> Iterator[str]:
         if self.reserves:
@@ -143,10 +143,10 @@ class Takeover:
         if problems := self.failing_checks(run.target, with_address=True):
             raise refusal(self.design.name, problems)
 
-    def _taking(self, node: str, order: Order) -> Action:
+    def _taking(self, node: str, order: Application) -> Action:
         def give(run: Run) -> None:
             disabled = [name for name in self.new_units if not self.found.of(name)[node].enabled]
-            nodes.change(run.target, node, "give", Order(self.new_units, stop=disabled))
+            nodes.change(run.target, node, "give", Application(self.new_units, stop=disabled))
 
         names = ", ".join(order.units)
         stays = f"{node} does not get {names} back, because the service could then run twice."

@@ -10,7 +10,7 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.common.formats.step_values import known
-from agents.services.units.facts import CRON_PREFIX, CronFiles, Order, is_cron_unit
+from agents.services.units.facts import CRON_PREFIX, CronFiles, is_cron_unit
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import resource_in
 from crm.admin.verbs.target import Target
@@ -21,6 +21,7 @@ from crm.workflows.protect import nodes, resources
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service, services, staying
 from crm.workflows.protect.work import refusal
+from crm.workflows.steps.orders import Application
 
 LIMIT_S: Final = 90
 """The time that systemd gives the unit for its start, and for its stop."""
@@ -74,7 +75,7 @@ def added_to(work: Work, target: Target, configuration: Configuration, hosts: Su
 
 
 def _inspect(target: Target, node: str, unit: str, files: Sequence[str]) -> CronFiles:
-    answer = nodes.call(target, "application.inspect", node, step="cron", units=unit, cron="\n".join(files))
+    answer = nodes.call(target, "application.inspect", node, "cron", Application((unit,), cron=files))
     found: CronFiles = known(CronFiles, answer)
     return found
 
@@ -93,10 +94,10 @@ def _problems(
 
 def _taking(node: str, unit: str, files: Sequence[str], *, is_new: bool) -> Action:
     def take(run: Run) -> None:
-        nodes.call(run.target, "application.prepare", node, step="take-cron", units=unit, cron="\n".join(files))
+        nodes.change(run.target, node, "take-cron", Application((unit,), cron=files))
 
     def give(run: Run) -> None:
-        nodes.change(run.target, node, "give", Order((unit,)))
+        nodes.change(run.target, node, "give", Application((unit,)))
 
     def owners(cib: _Element) -> list[str]:
         return staying(cib, (each.units[unit] for each in services(cib) if unit in each.units))

@@ -9,7 +9,7 @@ from lxml.etree import _Element
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.secrecy import covered, values_in
-from agents.services.units.facts import Machine, Order, Unit
+from agents.services.units.facts import Machine, Unit
 from crm.admin.verbs.target import Target
 from crm.cib import addresses
 from crm.cib.settings import Reader
@@ -17,6 +17,7 @@ from crm.config.releases import too_old
 from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action
 from crm.workflows.protect.service import staying
+from crm.workflows.steps.orders import Application, Order
 from crm.workflows.wizards.recipes import WizardError
 
 
@@ -49,24 +50,26 @@ class Survey:
 
 def survey(target: Target, state: ClusterState, units: Iterable[str], ip: str = "") -> Survey:
     """Inspect all members. Raise ApiError if one that is online cannot answer."""
-    members, order = [node for node in state.nodes if not node.is_remote], Order(tuple(units), ip)
+    members, order = [node for node in state.nodes if not node.is_remote], Application(tuple(units), ip=ip)
     online = [node.name for node in members if node.online and not node.unclean]
-    machines = {node: Machine.of(_call(target, "application.inspect", node, "inspect", order)) for node in online}
+    machines = {node: Machine.of(call(target, "application.inspect", node, "inspect", order)) for node in online}
     return Survey(machines, tuple(node.name for node in members if node.name not in online))
 
 
 def inspect(target: Target, node: str, units: Iterable[str]) -> Machine:
-    return Machine.of(_call(target, "application.inspect", node, "inspect", Order(tuple(units))))
+    return Machine.of(call(target, "application.inspect", node, "inspect", Application(tuple(units))))
 
 
 def ask(target: Target, node: str, checks: Iterable[str]) -> dict[str, str]:
     """Run checks on a node. Return those that fail, with their reasons."""
-    found = {each: _call(target, "application.inspect", node, "ask", Order(checks=(each,)))[each] for each in checks}
+    found = {
+        each: call(target, "application.inspect", node, "ask", Application(checks=(each,)))[each] for each in checks
+    }
     return {check: covered(problem, values_in({"check": check})) for check, problem in found.items() if problem}
 
 
-def change(target: Target, node: str, step: str, order: Order) -> None:
-    _call(target, "application.prepare", node, step, order)
+def change(target: Target, node: str, step: str, order: Application) -> None:
+    call(target, "application.prepare", node, step, order)
 
 
 def reserving(node: str, ip: str) -> Action:
@@ -78,21 +81,16 @@ def reserving(node: str, ip: str) -> Action:
 
     return Action(
         f"Add the address {ip} on {node}.",
-        lambda run: change(run.target, node, "reserve", Order(ip=ip)),
-        lambda run: change(run.target, node, "cancel", Order(ip=ip)),
+        lambda run: change(run.target, node, "reserve", Application(ip=ip)),
+        lambda run: change(run.target, node, "cancel", Application(ip=ip)),
         owners,
     )
 
 
-def _call(target: Target, method: str, node: str, step: str, order: Order) -> Any:
-    lists = {"units": order.units, "stop": order.stop, "checks": order.checks}
-    return call(target, method, node, step=step, ip=order.ip, **{name: "\n".join(each) for name, each in lists.items()})
-
-
-def call(target: Target, method: str, node: str, /, **parameters: str) -> Any:
-    """Call a method for one node. Errors have its name."""
+def call(target: Target, method: str, node: str, step: str, order: Order) -> Any:
+    """Let a node run a step. Errors have its name."""
     try:
-        return target.call(method, node=node, **parameters)
+        return target.call(method, node=node, step=step, **order.to_params())
     except ApiError as error:
         if error.code == errors.UNKNOWN_METHOD:
             raise WizardError(too_old(node)) from None

@@ -24,6 +24,7 @@ from crm.workflows.driver.plan import Report
 from crm.workflows.protect import nodes
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service
+from crm.workflows.steps.orders import Application
 
 
 def with_sockets(evidence: Evidence, units: Iterable[Unit]) -> Evidence:
@@ -119,7 +120,7 @@ def _hints(ip: str, home: str, urls: Sequence[str], sockets: Sequence[Socket]) -
 
 
 def _by_dns(target: Target, ip: str, home: str, other: str) -> Report:
-    answers = nodes.call(target, "application.inspect", other, step="ask", ip=ip, units="", stop="", checks=DNS_CHECK)
+    answers = nodes.call(target, "application.inspect", other, "ask", Application(ip=ip, checks=(DNS_CHECK,)))
     if not (sender := answers[DNS_CHECK]):  # The server may ignore the node on purpose.
         hint = f"Check the firewall of {home}, where the server listens, and whom it serves."
         return Report((), remaining=(f"{other} gets no DNS answer from {ip} by UDP. {hint}",))
@@ -139,9 +140,8 @@ def of_spares(target: Target, ip: str, hosts: Survey, home: str, other: str) -> 
     ports = sorted({port for unit in units for host, port in unit.listens if host in ("", ip)} - forwarded)[:MAX_TRIED]
 
     def closed(asker: str, node: str, ports: Sequence[int]) -> dict[int, str]:
-        order = {"step": "ask", "ip": own[node], "units": "", "stop": ""}
-        checks = "\n".join(f"{PORT_CHECK}{port}" for port in ports)
-        answers = nodes.call(target, "application.inspect", asker, checks=checks, **order) if ports else {}
+        order = Application(ip=own[node], checks=tuple(f"{PORT_CHECK}{port}" for port in ports))
+        answers = nodes.call(target, "application.inspect", asker, "ask", order) if ports else {}
         return {port: verb for port in ports if (verb := answers[f"{PORT_CHECK}{port}"])}
 
     ports = sorted({*ports} - closed(other, home, ports).keys())

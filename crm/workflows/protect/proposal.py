@@ -48,6 +48,7 @@ from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.neighbours import Found
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import allowed, services
+from crm.workflows.steps import orders
 from crm.workflows.wizards.recipes import WizardError
 
 _NO_DATA: Final = DataRequest()
@@ -401,8 +402,7 @@ def _followed(cib: _Element) -> list[str]:
 def _ask(
     target: Target, node: str, units: Sequence[str], followed: Sequence[str], foreign: Sequence[str] = ()
 ) -> dict[str, Belongings]:
-    lists = {"units": "\n".join(units), "followed": "\n".join(followed), "foreign": "\n".join(foreign)}
-    answer = nodes.call(target, "application.discover", node, step="discover", **lists)
+    answer = nodes.call(target, "application.discover", node, "discover", orders.Discovery(units, followed, foreign))
     return {unit: Belongings.of(answer[unit]) for unit in units}
 
 

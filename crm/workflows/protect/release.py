@@ -17,7 +17,7 @@ from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
-from agents.services.units.facts import Order, is_cron_unit
+from agents.services.units.facts import is_cron_unit
 from crm.admin.editing import elements
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import forget, resource_in, settle
@@ -34,6 +34,7 @@ from crm.workflows.protect.folders import resources as folders
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service, ids, services
 from crm.workflows.protect.work import SETTLED
+from crm.workflows.steps.orders import Application
 from crm.workflows.wizards.recipes import WizardError
 
 
@@ -102,10 +103,10 @@ class Return:
         found = nodes.survey(target, state, self.units, ip := next(iter(self.ips), ""))
         for node in found.with_address:
             if found.machines[node].address.translated:  # Only a note says that it runs. It would mislead a probe.
-                nodes.change(target, node, "cancel", Order(ip=ip))
+                nodes.change(target, node, "cancel", Application(ip=ip))
         for node in found.machines:
             elsewhere = [unit for unit in self.units if found.running(unit) != [node]]
-            nodes.change(target, node, "give", Order(self.units, stop=elsewhere))
+            nodes.change(target, node, "give", Application(self.units, stop=elsewhere))
 
     def _delete(self, cib: _Element) -> None:
         state = state_in(cib)

@@ -42,6 +42,7 @@ from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.service import services
 from crm.workflows.serve_alone import losses
 from crm.workflows.serve_alone.losses import Loss
+from crm.workflows.steps.orders import Application
 from crm.workflows.wizards.recipes import WizardError
 
 LIMIT_S: Final = 600
@@ -127,7 +128,7 @@ def _check_addresses(target: Target, state: ClusterState, here: str) -> None:
         return  # Those may have it rightly.
     ips = [ip for each in services(state.cib) if not each.is_cloned for ip in each.addresses]
     for ip in ips[:MAX_ADDRESSES]:
-        found = nodes.call(target, "application.inspect", here, step="inspect", ip=ip, units="", stop="", checks="")
+        found = nodes.call(target, "application.inspect", here, "inspect", Application(ip=ip))
         if owner := found["address"]["owner"]:
             text = f"another machine ({owner}) has the address {ip}, so its service still runs. Switch it off first"
             raise VerbError(UNSAFE, text)

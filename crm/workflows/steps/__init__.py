@@ -1,4 +1,4 @@
-"""The steps that a daemon runs for a client: `table` lists them, and `orders` checks their parameters.
+"""The steps that a daemon runs for a client: `table` lists them, and `orders` has their parameters.
 
 Read `table` first.
 """

@@ -1,24 +1,34 @@
-"""Checks the parameters of node steps.
+"""The orders of node steps, as typed records.
 
-An order goes from the daemon that a client asks to the member that runs the step. Members of earlier releases read it,
-so its form must stay. That member turns it into the job for its program, and adds what only it knows.
+Theory of operation. A client builds an order, and sends `to_params`. The daemon that it asks decodes and checks them in
+`of_call`, and sends `to_member` on. That member adds what only it knows (`job`), and runs the program.
 
-Every `crm` command loads this module. So the functions import what only the daemon needs.
+Clients and members of 0.6.0 take part, so both forms must stay. In the API a list is a text with one value on each
+line, and a nested value is a text with JSON.
 """
 
+import ipaddress
+import json
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final, Protocol
-lazy import ipaddress
-lazy import json
+from typing import Any, Final, Protocol, Self
 
+from msgspec import structs
+
+from agents.common.formats.step_values import UNIT_NAME
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-lazy from agents.common.formats.step_values import UNIT_NAME
+from agents.services.compose import facts as compose
+from agents.services.guests import facts as guests
+from agents.storage.drbd import facts as drbd
+from crm.api.record import Record
+from crm.workflows.steps import table
 lazy from agents.services.units.writes import ledger
+lazy from crm.api.calls import Call
 lazy from crm.api.client import COMMANDS_FOLDER
-lazy from crm.api.server import Call
 
 Values = dict[str, Any]
+Lines = Sequence[str]
 _OF_GUEST: Final = ("name", "definition", "migration_uri", "migration_options", "image", "options", "command")
 
 
@@ -32,10 +42,158 @@ class Member(Protocol):
     def state_dir(self) -> Path: ...
 
 
-def lists(call: Call, *names: str, beside: tuple[str, ...] = ()) -> Values:
-    """Return parameters that have one value on each line. Refuse all but these and those `beside` them."""
-    call.only("node", "step", *names, *beside)
-    return {name: (call.text(name) or "").splitlines() for name in names}
+class Order(Record, frozen=True):
+    def to_params(self) -> Values:
+        return {name: _encode(value) for name, value in structs.asdict(self).items()}
+
+    @classmethod
+    def of_call(cls, call: Call) -> Self:
+        """Return the order of a client. Raise ApiError (bad-request) with the parameter that is wrong."""
+        fields = structs.fields(cls)
+        call.only("node", "step", *(each.name for each in fields))
+        return cls.decode({each.name: _decode(call, each) for each in fields}, errors.BAD_REQUEST)
+
+    def to_member(self, node: str) -> Values:
+        """Return the order for the member that runs it. Raise ApiError if its program must not get a value."""
+        return self.to_json()
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return sent
+
+
+class Application(Order, frozen=True):
+    """`agents.services.units.facts.Order` explains these fields, and those of `Discovery`."""
+
+    units: Lines = ()
+    stop: Lines = ()
+    checks: Lines = ()
+    cron: Lines = ()
+    ip: str = ""
+
+    def to_member(self, node: str) -> Values:
+        _check_units(self.units)
+        return self.changed(ip=self.ip and address(self.ip)).to_json()
+
+
+class Discovery(Order, frozen=True):
+    units: Lines = ()
+    followed: Lines = ()
+    foreign: Lines = ()
+
+    def to_member(self, node: str) -> Values:
+        _check_units(self.units)
+        return self.to_json()
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return {**sent, "writes": str(member.state_dir / ledger.FILE)}
+
+
+class Guest(Order, frozen=True):
+    """The API has the agent's parameters beside the other values, and blanks between the peers."""
+
+    order: guests.Order
+
+    def to_params(self) -> Values:
+        order = self.order
+        return {"agent": order.agent, "peers": " ".join(order.peers), "processor": order.processor, **order.parameters}
+
+    @classmethod
+    def of_call(cls, call: Call) -> Self:
+        call.only("node", "step", "agent", "peers", "processor", *_OF_GUEST)
+        if not guests.GUEST_NAME.fullmatch(name := call.need_text("name")):
+            raise ApiError(errors.BAD_REQUEST, f"name is {name!r}; expected one such as web1")
+        agent = call.need_text("agent", choices=(guests.MACHINE, guests.CONTAINER))
+        parameters = {each: value for each in _OF_GUEST if (value := call.text(each))}
+        return cls(guests.Order(agent, parameters, (call.text("peers") or "").split(), call.text("processor") or ""))
+
+    def to_member(self, node: str) -> Values:
+        return {**self.to_json(), "name": self.order.name}
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return dict(sent["order"])
+
+
+class Name(Order, frozen=True):
+    resource: str
+    parameters: dict[str, str]
+    password: str = ""
+
+    def to_member(self, node: str) -> Values:
+        return {**self.to_json(), "member": node}
+
+
+class Folders(Order, frozen=True):
+    paths: Lines = ()
+    exclude: Lines = ()
+    owners: Lines = ()
+
+
+class Ledger(Order, frozen=True):
+    resource: str
+    paths: Lines = ()
+    exclude: Lines = ()
+    units: Lines = ()
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        if "/" in (resource := sent["resource"]) or resource.startswith("."):
+            raise ApiError(errors.NOT_FOUND, f"the resource is {resource!r}; expected the id of a primitive")
+        return {**sent, "home": str(member.state_dir / "folders" / resource)}
+
+
+class Volume(Order, frozen=True):
+    order: drbd.Order
+    password: str = ""
+
+    def to_member(self, node: str) -> Values:
+        return {**self.to_params(), "name": self.order.name}
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return {**sent, "commands": str(member.run_dir / COMMANDS_FOLDER)}
+
+
+class _WithSettings(Order, frozen=True):
+    """An order whose program reads the member's settings."""
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return {**sent, "resolved": str(member.run_dir / "resolved.json")}
+
+
+class Compose(_WithSettings, frozen=True):
+    order: compose.Order
+
+    def to_member(self, node: str) -> Values:
+        return {**self.to_params(), "name": self.order.name}
+
+
+class Fencing(_WithSettings, frozen=True):
+    """`use`: what the disk is formatted for, `vote` or `pills`."""
+
+    watchdog: str = ""
+    disk: str = ""
+    use: str = ""
+    arbiter: str = ""
+    certificate: str = ""
+    timeout_s: int = 0
+
+
+OF_PROGRAM: Final[dict[table.Program, type[Order]]] = {
+    table.APPLICATION: Application,
+    table.DISCOVERY: Discovery,
+    table.GUEST: Guest,
+    table.NAME: Name,
+    table.FOLDERS: Folders,
+    table.LEDGER: Ledger,
+    table.VOLUME: Volume,
+    table.COMPOSE: Compose,
+    table.FENCING: Fencing,
+}
+"""Clients order single steps of these programs. For the others, a method of the daemon leads the members."""
 
 
 def address(given: str) -> str:
@@ -45,104 +203,32 @@ def address(given: str) -> str:
         raise ApiError(errors.BAD_REQUEST, f"ip is {given!r}; expected an address such as 192.0.2.10") from None
 
 
-def of_application(call: Call) -> Values:
-    order = _with_units(lists(call, "units", "stop", "checks", "cron", beside=("ip",)))
-    return {**order, "ip": address(given) if (given := call.text("ip")) else ""}
-
-
-def of_discovery(call: Call) -> Values:
-    return _with_units(lists(call, "units", "followed", "foreign"))
-
-
-def discovery_job(order: Values, member: Member) -> Values:
-    return {**order, "writes": str(member.state_dir / ledger.FILE)}
-
-
-def _with_units(order: Values) -> Values:
-    for name in order["units"]:
+def _check_units(units: Lines) -> None:
+    for name in units:
         if not UNIT_NAME.fullmatch(name):
             raise ApiError(errors.BAD_REQUEST, f"units has {name!r}; expected a name such as shop.service")
-    return order
 
 
-def of_guest(call: Call) -> Values:
-    from agents.services.guests.facts import CONTAINER, GUEST_NAME, MACHINE
-
-    call.only("node", "step", "agent", "peers", "processor", *_OF_GUEST)
-    if not GUEST_NAME.fullmatch(name := call.need_text("name")):
-        raise ApiError(errors.BAD_REQUEST, f"name is {name!r}; expected one such as web1")
-    order = {
-        "agent": call.need_text("agent", choices=(MACHINE, CONTAINER)),
-        "parameters": {each: value for each in _OF_GUEST if (value := call.text(each))},
-        "peers": (call.text("peers") or "").split(),
-        "processor": call.text("processor") or "",
-    }
-    return {"order": order, "name": name}
+def _encode(value: Any) -> str | int:
+    if isinstance(value, str | int):
+        return value
+    if isinstance(value, Sequence):
+        return "\n".join(value)
+    return json.dumps(value) if isinstance(value, dict) else value.text()
 
 
-def guest_job(order: Values, _: Member) -> Values:
-    return dict(order["order"])
-
-
-def of_name(call: Call) -> Values:
-    call.only("node", "step", "resource", "parameters", "password")
+def _decode(call: Call, field: structs.FieldInfo) -> object:
+    if field.type is int:
+        return call.integer(field.name, field.default)
+    text = call.need_text(field.name) if field.required else call.text(field.name) or ""
+    if field.type in (str, Lines):
+        return text if field.type is str else text.splitlines()
+    if field.type == dict[str, str]:
+        try:
+            return {name: str(value) for name, value in json.loads(text).items()}
+        except ValueError, AttributeError:
+            raise ApiError(errors.BAD_REQUEST, f"{field.name}: expected a JSON object") from None
     try:
-        parameters = {name: str(value) for name, value in json.loads(call.need_text("parameters")).items()}
-    except ValueError, AttributeError:
-        raise ApiError(errors.BAD_REQUEST, "parameters: expected a JSON object") from None
-    order = {"resource": call.need_text("resource"), "member": call.need_text("node")}
-    return {**order, "parameters": parameters, "password": call.text("password") or ""}
-
-
-def of_folders(call: Call) -> Values:
-    return lists(call, "paths", "exclude", "owners")
-
-
-def of_ledger(call: Call) -> Values:
-    return {**lists(call, "paths", "exclude", "units", beside=("resource",)), "resource": call.need_text("resource")}
-
-
-def ledger_job(order: Values, member: Member) -> Values:
-    if "/" in (resource := order["resource"]) or resource.startswith("."):
-        raise ApiError(errors.NOT_FOUND, f"the resource is {resource!r}; expected the id of a primitive")
-    return {**order, "home": str(member.state_dir / "folders" / resource)}
-
-
-def of_volume(call: Call) -> Values:
-    from agents.storage.drbd.facts import Order
-
-    call.only("node", "step", "order", "password")
-    try:
-        order = Order.of(call.need_text("order"))
+        return field.type.of(text)  # The program has no msgspec, and reads the text with this method.
     except ValueError as error:
-        raise ApiError(errors.BAD_REQUEST, f"order: {error}") from None
-    return {"order": order.text(), "name": order.name, "password": call.text("password") or ""}
-
-
-def volume_job(order: Values, member: Member) -> Values:
-    return {**order, "commands": str(member.run_dir / COMMANDS_FOLDER)}
-
-
-def of_compose(call: Call) -> Values:
-    from agents.services.compose.facts import Order
-
-    call.only("node", "step", "order")
-    try:
-        order = Order.of(call.need_text("order"))
-    except ValueError as error:
-        raise ApiError(errors.BAD_REQUEST, f"order: {error}") from None
-    return {"order": order.text(), "name": order.name}
-
-
-def of_fencing(call: Call) -> Values:
-    texts = ("watchdog", "disk", "use", "arbiter", "certificate")
-    call.only("node", "step", "timeout_s", *texts)
-    return {**{name: call.text(name, "") for name in texts}, "timeout_s": call.integer("timeout_s", 0)}
-
-
-def resolved_job(order: Values, member: Member) -> Values:
-    return {**order, "resolved": str(member.run_dir / "resolved.json")}
-
-
-def unchanged(order: Values, _: Member) -> Values:
-    return order
+        raise ApiError(errors.BAD_REQUEST, f"{field.name}: {error}") from None

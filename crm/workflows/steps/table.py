@@ -7,14 +7,8 @@ other changes of its program. The shell reads here which methods a preview may c
 Members of earlier releases know the names of methods, questions and steps. None of them may change.
 """
 
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
-
-from crm.workflows.steps import orders
-from crm.workflows.steps.orders import Member, Values
-
-if TYPE_CHECKING:
-    from crm.api.server import Call
+from collections.abc import Mapping
+from typing import Final, NamedTuple
 
 LOOK_S: Final = 25
 """It is below the console's limit for an answer."""
@@ -23,15 +17,10 @@ DAY_S: Final = 24 * HOUR_S
 
 
 class Program(NamedTuple):
-    """A module with steps. `question`: the name under which members ask each other for them.
-
-    `order` reads a client's call. It is None if a method of the daemon leads several members through the steps.
-    """
+    """A module with steps. `question`: the name under which members ask each other for them."""
 
     module: str
     question: str
-    order: Callable[[Call], Values] | None = None
-    job: Callable[[Values, Member], Values] = orders.unchanged
     arguments: tuple[str, ...] = ()
     """The values of the job that the program takes from its command line."""
 
@@ -49,21 +38,21 @@ class Step(NamedTuple):
         return bool(self.event)
 
 
-APPLICATION: Final = Program("agents.services.units", "application.step", orders.of_application)
-DISCOVERY: Final = Program("agents.services.units", "application.discovery", orders.of_discovery, orders.discovery_job)
-GUEST: Final = Program("agents.services.guests", "guest.step", orders.of_guest, orders.guest_job)
-NAME: Final = Program("agents.network.names", "name.step", orders.of_name)
-FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect", orders.of_folders)
-LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine", orders.of_ledger, orders.ledger_job)
-VOLUME: Final = Program("agents.storage.drbd", "volume.step", orders.of_volume, orders.volume_job)
-COMPOSE: Final = Program("agents.services.compose", "compose.step", orders.of_compose, orders.resolved_job)
+APPLICATION: Final = Program("agents.services.units", "application.step")
+DISCOVERY: Final = Program("agents.services.units", "application.discovery")
+GUEST: Final = Program("agents.services.guests", "guest.step")
+NAME: Final = Program("agents.network.names", "name.step")
+FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect")
+LEDGER: Final = Program("agents.storage.mirror.offline_scan", "folders.examine")
+VOLUME: Final = Program("agents.storage.drbd", "volume.step")
+COMPOSE: Final = Program("agents.services.compose", "compose.step")
 ARRIVAL: Final = Program("agents.storage.drbd.arrival", "volume.arrival")
 ARRIVAL_STEPS: Final = {
     **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer")},
     "prove": Step(ARRIVAL, "prove", 30 * DAY_S),
 }
 """The daemons run these by themselves, and no client can ask for them."""
-FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step", orders.of_fencing, orders.resolved_job)
+FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step")
 DATABASE: Final = Program("agents.databases.setup", "database.step", arguments=("service",))
 FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
 

@@ -14,6 +14,7 @@ from crm.config.tables import TIE_BREAKER, TIMERS, WATCHDOG, with_table
 from crm.workflows.fencing import machine, ways
 from crm.workflows.fencing.survey import Machine, Site
 from crm.workflows.fencing.watchdogs import LEAST_TIMEOUT_S
+from crm.workflows.steps.orders import Fencing
 from messaging.arbiter import certificates
 from messaging.config import MessagingConfig, load_resolved
 from messaging.daemon.settings_change import check_equipment
@@ -54,13 +55,13 @@ def test_a_disk_with_data_is_not_written(offset: int, tmp_path: Path) -> None:
     content = (bytes(offset) + b"data").ljust(16 << 20, b"\0")
     (disk := tmp_path / "disk").write_bytes(content)
     with pytest.raises(SetupError, match="has data"):
-        machine.format_disk(resolved(PING, tmp_path), {"disk": str(disk), "use": "vote"})
+        machine.format_disk(resolved(PING, tmp_path), Fencing(disk=str(disk), use="vote"))
     assert disk.read_bytes() == content
 
 
 def test_a_disk_is_prepared_once_and_never_taken_from_another_cluster(tmp_path: Path) -> None:
     (disk := tmp_path / "disk").write_bytes(bytes(4 << 20))
-    own, job = resolved(PING, tmp_path), {"disk": str(disk), "use": "vote"}
+    own, job = resolved(PING, tmp_path), Fencing(disk=str(disk), use="vote")
     assert machine.format_disk(own, job)["vote"] == machine.format_disk(own, job)["vote"] != ""
     qdisk.make(str(disk), "mail", "", force=True)
     with pytest.raises(SetupError, match="belongs to cluster 'mail'"):

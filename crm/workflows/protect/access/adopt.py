@@ -4,7 +4,6 @@ Each node first shows that the port is free, and that it could move the name. Af
 on one node alone, and the name's servers have to confirm it.
 """
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -32,6 +31,7 @@ from crm.workflows.protect.access import resources
 from crm.workflows.protect.access.request import NONE, AccessRequest
 from crm.workflows.protect.service import Service, allowed
 from crm.workflows.protect.work import refusal
+from crm.workflows.steps import orders
 from crm.workflows.wizards.actions import keep_secret
 
 CONFIRM_S: Final = 60
@@ -184,9 +184,9 @@ def _wanted(site: _Site, wish: AccessRequest) -> tuple[dict[str, str], str]:
 
 def _with_name(work: Work, site: _Site, resource: str, key: str) -> Work:
     given = site.parameters(DNS_NAME)
-    order = {"resource": resource, "password": key or given.get(_KEY, "")}
-    order["parameters"] = json.dumps({each: value for each, value in given.items() if each != _KEY})
-    answers = {node: nodes.call(site.target, "name.inspect", node, **order) for node in site.online}
+    parameters = {each: value for each, value in given.items() if each != _KEY}
+    order = orders.Name(resource, parameters, key or given.get(_KEY, ""))
+    answers = {node: nodes.call(site.target, "name.inspect", node, "inspect", order) for node in site.online}
     wanted = Settings.of(given)
     problems = [f"{node}: {text}" for node, each in answers.items() for text in each["problems"]]
     if problems := problems or list(_strays(wanted, answers)):

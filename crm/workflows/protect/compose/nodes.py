@@ -6,10 +6,11 @@ from agents.services.compose.facts import Host, Order, find_project
 from crm.admin.verbs import container_logs
 from crm.admin.verbs.target import Target
 from crm.workflows.protect.nodes import call
+from crm.workflows.steps import orders
 
 
 def inspect(target: Target, node: str, order: Order) -> Host:
-    return Host.of(call(target, "compose.inspect", node, step="inspect", order=order.text()))
+    return Host.of(call(target, "compose.inspect", node, "inspect", orders.Compose(order)))
 
 
 def describe_containers(target: Target, node: str, service: str, units: Iterable[str]) -> tuple[str, ...]:
@@ -22,4 +23,4 @@ def describe_containers(target: Target, node: str, service: str, units: Iterable
 
 
 def change(target: Target, node: str, step: str, order: Order) -> None:
-    call(target, "compose.prepare", node, step=step, order=order.text())
+    call(target, "compose.prepare", node, step, orders.Compose(order))

@@ -12,6 +12,7 @@ from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.target import Target
 from crm.workflows.driver.plan import Run
 from crm.workflows.protect.nodes import call
+from crm.workflows.steps import orders
 
 
 def inspect(target: Target, node: str, order: Order) -> Host:
@@ -23,7 +24,7 @@ def measure(target: Target, node: str, name: str) -> Gauge:
 
 
 def change(target: Target, node: str, step: str, order: Order, secret: str = "") -> Any:
-    return call(target, "volume.prepare", node, step=step, order=order.text(), password=secret)
+    return call(target, "volume.prepare", node, step, orders.Volume(order, secret))
 
 
 def work(run: Run, node: str, step: str, order: Order, total_bytes: int, secret: str = "") -> None:
@@ -59,4 +60,4 @@ def open_link(
 
 
 def _look(target: Target, node: str, step: str, order: Order) -> Any:
-    return call(target, "volume.inspect", node, step=step, order=order.text())
+    return call(target, "volume.inspect", node, step, orders.Volume(order))

@@ -11,6 +11,7 @@ from agents.storage.mirror.scope import Scope
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.target import Target
 from crm.workflows.protect import nodes
+from crm.workflows.steps import orders
 
 MAX_NAMES: Final = 5
 
@@ -19,12 +20,8 @@ def ask(target: Target, names: Iterable[str], scope: Scope, first: str) -> dict[
     """Return the answers. Each node checks that it has the users of the files on `first`."""
     found: dict[str, Stock] = {}
     for node in sorted(names, key=lambda each: each != first):
-        lists = {
-            "paths": scope.roots,
-            "exclude": scope.excluded,
-            "owners": found[first].owners if first in found else (),
-        }
-        answer = nodes.call(target, "folders.inspect", node, **{name: "\n".join(each) for name, each in lists.items()})
+        order = orders.Folders(scope.roots, scope.excluded, found[first].owners if first in found else ())
+        answer = nodes.call(target, "folders.inspect", node, "inspect", order)
         contents = {root: known(Content, each) for root, each in answer["contents"].items()}
         found[node] = known(Stock, {**answer, "contents": contents})
     return found

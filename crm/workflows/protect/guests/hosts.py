@@ -8,6 +8,7 @@ from agents.common.formats.step_values import known
 from agents.services.guests.facts import Copy, Fitness, Order
 from crm.admin.verbs.target import Target
 from crm.workflows.protect import nodes
+from crm.workflows.steps.orders import Guest
 
 
 def copies(target: Target, names: Iterable[str], agent: str, guest: str) -> dict[str, Copy]:
@@ -25,5 +26,4 @@ def change(target: Target, node: str, step: str, order: Order) -> None:
 
 
 def _call(target: Target, method: str, node: str, step: str, order: Order) -> Any:
-    own = {"agent": order.agent, "peers": " ".join(order.peers), "processor": order.processor}
-    return nodes.call(target, method, node, step=step, **own, **order.parameters)
+    return nodes.call(target, method, node, step, Guest(order))

@@ -10,6 +10,8 @@ import pytest
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.services.guests import facts as guests
+from agents.storage.drbd import facts as drbd
 from crm.api.server import Call, Peer
 from crm.cib import xml
 from crm.daemon.methods import steps
@@ -18,6 +20,7 @@ from crm.daemon.methods.files import FileMethods
 from crm.shell.session import READING
 from crm.workflows.steps import orders, table
 
+VOLUME = drbd.Order("shop", ["/srv/shop"])
 PARAMETERS = {
     "application.prepare": {"node": "n1", "units": "a.service\nb.service", "ip": "192.0.2.9"},
     "guest.prepare": {"node": "n1", "agent": "VirtualMachine", "name": "mail"},
@@ -93,7 +96,7 @@ class Members:
 @pytest.mark.parametrize(("method", "step"), CHANGING)
 def test_a_changing_step_survives_its_client_and_leaves_an_event(monkeypatch, method, step):
     async def story():
-        client = await members.begin(method, **({"step": step.name} if step.program.order else {}))
+        client = await members.begin(method, **({"step": step.name} if step.program in orders.OF_PROGRAM else {}))
         client.cancel()
         await members.rest()
         await members.finish()
@@ -141,6 +144,12 @@ def test_a_failed_change_leaves_an_event_and_the_daemon_runs_on(monkeypatch, end
         ("application.prepare", {}),
         ("application.prepare", {"step": "take", "units": "--all"}),
         ("fencing.prepare", {"step": "watch", "disk": [1]}),
+        ("fencing.prepare", {"step": "watch", "timeout_s": "5"}),
+        ("application.prepare", {"step": "take", "unit": "a.service"}),
+        ("application.prepare", {"step": "reserve", "ip": "shop"}),
+        ("volume.prepare", {"step": "create", "order": '{"name": "shop", "colour": "red"}'}),
+        ("name.inspect", {"resource": "name", "parameters": "[]"}),
+        ("folders.examine", {}),
     ],
 )
 def test_a_wrong_call_runs_nothing(monkeypatch, method, params):
@@ -151,12 +160,50 @@ def test_a_wrong_call_runs_nothing(monkeypatch, method, params):
     assert asyncio.run(story()).code == errors.BAD_REQUEST and not members.begun
 
 
+@pytest.mark.parametrize(
+    ("order", "params", "sent"),
+    [
+        (
+            orders.Application(("a.service", "b.service"), ip="2001:DB8::1"),
+            {"units": "a.service\nb.service", "stop": "", "checks": "", "cron": "", "ip": "2001:DB8::1"},
+            {"units": ["a.service", "b.service"], "stop": [], "checks": [], "cron": [], "ip": "2001:db8::1"},
+        ),
+        (
+            orders.Name("www", {"ttl": "60"}, "key"),
+            {"resource": "www", "parameters": '{"ttl": "60"}', "password": "key"},
+            {"resource": "www", "parameters": {"ttl": "60"}, "password": "key", "member": "n1"},
+        ),
+        (
+            orders.Guest(guests.Order("Container", {"name": "web"}, ["n2", "n3"])),
+            {"agent": "Container", "name": "web", "peers": "n2 n3", "processor": ""},
+            {
+                "order": {"agent": "Container", "parameters": {"name": "web"}, "peers": ["n2", "n3"], "processor": ""},
+                "name": "web",
+            },
+        ),
+        (
+            orders.Volume(VOLUME, "word"),
+            {"order": VOLUME.text(), "password": "word"},
+            {"order": VOLUME.text(), "password": "word", "name": "shop"},
+        ),
+    ],
+)
+def test_an_order_has_the_forms_that_the_last_release_reads(order, params, sent):
+    decoded = type(order).of_call(Call("step", params, Peer(1, 0, 0)))
+    assert order.to_params() == params
+    assert json.loads(json.dumps(decoded.to_member("n1"))) == sent
+
+
 def test_new_rows_are_all_that_the_daemon_and_the_preview_need(monkeypatch):
     async def story():
         await members.begin("jail.prepare", node="n2", jails="www")
         await members.finish()
 
-    jails = table.Program("agents.jails", "jail.step", lambda call: orders.lists(call, "jails"))
+    class Jails(orders.Order, frozen=True):
+        jails: orders.Lines = ()
+
+    jails = table.Program("agents.jails", "jail.step")
+    monkeypatch.setitem(orders.OF_PROGRAM, jails, Jails)
     monkeypatch.setitem(table.METHODS, "jail.inspect", (table.Step(jails, "find", 5),))
     monkeypatch.setitem(table.METHODS, "jail.prepare", (table.Step(jails, "take", 5, "took {jails} on {node}"),))
     members = Members(monkeypatch)
