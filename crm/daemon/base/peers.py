@@ -8,7 +8,7 @@ own time is up. Handlers are those of the local API, so a client may use any nod
 import asyncio
 import json
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 from agents.common.ipc import errors
@@ -46,6 +46,34 @@ class Peers:
             return await future
         finally:
             self._waiting.pop(number, None)
+
+    async def ask_all(
+        self,
+        members: Iterable[int],
+        name: str,
+        params: dict[str, Any],
+        limit_s: float | None,
+        *,
+        me: int | None = None,
+        take: Callable[[int, Any], Awaitable[None]] | None = None,
+    ) -> dict[int, Any]:
+        """Ask members at once, and return their answers in the same order. One that refuses or is late is left out.
+
+        Without a limit, a question is open until the view changes. `me`: this node's id, if it is among the members.
+        `take` gets each answer as it arrives, so that a slow member does not hold back the others' news.
+        """
+
+        async def ask(member: int) -> dict[int, Any]:
+            try:
+                async with asyncio.timeout(limit_s):
+                    answer = await (self._handlers[name](params) if member == me else self.call(member, name, params))
+            except ApiError, TimeoutError:
+                return {}
+            if take is not None:
+                await take(member, answer)
+            return {member: answer}
+
+        return {member: answer for each in await asyncio.gather(*map(ask, members)) for member, answer in each.items()}
 
     def on_view(self) -> None:
         """Fail all open questions, since messages to departed members are lost. Callers may ask again."""

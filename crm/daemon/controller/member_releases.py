@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol
 
-from agents.common.ipc.errors import ApiError
 from agents.common.version import VERSION
 from crm.config import releases
 from crm.daemon.base.saved_state import SavedValues
@@ -57,14 +56,12 @@ class MemberReleases:
         node, unasked = self._node, self._unasked()
         told, view, facts = self._told, self._view, node.controller.facts()
 
-        async def ask(member: int) -> None:
-            with suppress(ApiError, TimeoutError):
-                async with asyncio.timeout(ANSWER_S):
-                    told[member] = (await node.peers.call(member, "describe", {})).get("release", _UNNAMED)
-                if node.controller.view is view:  # Otherwise a later process may have answered.
-                    self._answers[member] = facts[member].crm_id, told[member]
+        async def take(member: int, answer: dict[str, str]) -> None:
+            told[member] = answer.get("release", _UNNAMED)
+            if node.controller.view is view:  # Otherwise a later process may have answered.
+                self._answers[member] = facts[member].crm_id, told[member]
 
-        await asyncio.gather(*map(ask, unasked))
+        await node.peers.ask_all(unasked, "describe", {}, ANSWER_S, take=take)
         found = {node.name_of(member): release for member, release in sorted(told.items())}
         self.last |= found
         return found

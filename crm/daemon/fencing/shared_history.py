@@ -156,15 +156,9 @@ class FenceNews:
             await asyncio.wait((self._exchange,), timeout=EXCHANGE_LIMIT_S)
 
     async def _ask(self, members: frozenset[int]) -> None:
-        here = sorted(
-            members & set(rest_of_group(self._host))
-        )  # a question to a departed member would be answered only at the next view
-        answers = await asyncio.gather(
-            *(self._peers.call(member, "fence_history", {}) for member in here), return_exceptions=True
-        )
-        for answer in answers:
-            if not isinstance(answer, dict):
-                continue
+        # A question to a departed member would be answered only at the next view.
+        here = sorted(members & set(rest_of_group(self._host)))
+        for answer in (await self._peers.ask_all(here, "fence_history", {}, None)).values():
             # A node that has just started has not seen the lost nodes, and may have to fence them.
             for name, incarnation in answer.get("lives", {}).items():
                 self.lives.setdefault(name, (incarnation, now_ms()))

@@ -87,9 +87,7 @@ class ConsoleMethods(NodeMethods):
     async def authority(self, call: Call) -> dict[str, Any]:
         """Return the certificate with which a browser trusts the consoles. `missing`: nodes that it does not cover."""
         call.only()
-        settings, members = self.node.settings, self._others()
-        answers = await asyncio.gather(*(self._ask(number, "console.hosts", {}) for number, _ in members))
-        found = {name: hosts for (_, name), hosts in zip(members, answers, strict=True)}
+        settings, found = self.node.settings, await self._ask_others("console.hosts", {})
         found[settings.node_name] = await self.peer_hosts({})
         hosts = sorted({host for each in found.values() for host in each})
         text = await issue_certificate(str(settings.key_file), "authority", settings.node_name, *hosts)
@@ -224,15 +222,8 @@ class ConsoleMethods(NodeMethods):
         return self._place.url()
 
     async def _urls(self) -> dict[str, str]:
-        found = {self.node.settings.node_name: await self.peer_url({})}
-        members = self._others()
-        answers = await asyncio.gather(*(self._ask(number, "console.url", {}) for number, _ in members))
-        found |= {name: str(url) for (_, name), url in zip(members, answers, strict=True)}
+        found = {self.node.settings.node_name: await self.peer_url({})} | await self._ask_others("console.url", {})
         return {name: url for name, url in found.items() if url}
-
-    def _others(self) -> list[tuple[int, str]]:
-        view, own = self.node.controller.view, self.node.settings.node_id
-        return [(each.node_id, each.name) for each in (view.members if view is not None else ()) if each.node_id != own]
 
     def _new_session(self, user: str, certificate: str = "", standing: str = "") -> dict[str, Any]:
         if certificate:
@@ -244,14 +235,14 @@ class ConsoleMethods(NodeMethods):
         """End a token at all members. A member that does not answer in time accepts the token until it expires."""
         params = {"serial": token.serial, "until": token.until}
         await self.peer_end(params)
-        await asyncio.gather(*(self._ask(number, "console.end", params) for number, _ in self._others()))
+        await self._ask_others("console.end", params)
 
-    async def _ask(self, number: int, method: str, params: dict[str, Any]) -> Any:
-        """Return another member's answer; empty when it does not answer in time, or its version has no console."""
-        with contextlib.suppress(ApiError, TimeoutError):
-            async with asyncio.timeout(PEER_S):
-                return await self.node.peers.call(number, method, params)
-        return ""
+    async def _ask_others(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
+        """Return the answers of the other members, by their names."""
+        view, own = self.node.controller.view, self.node.settings.node_id
+        names = {each.node_id: each.name for each in (view.members if view is not None else ()) if each.node_id != own}
+        answers = await self.node.peers.ask_all(names, method, params, PEER_S)
+        return {names[number]: answer for number, answer in answers.items()}
 
     def _check(self, kind: Kind, text: str) -> Token:
         try:

@@ -57,8 +57,7 @@ class MemberFacts:
     async def of_all(self) -> dict[str, Facts]:
         """Return the facts of each member that tells them."""
         await self._look()
-        due = (each for each in self._others() if self._heard.get(each, True) or self._sent.get(each) != self._own)
-        await asyncio.gather(*map(self._exchange, due))
+        await self._exchange()
         heard = {self._node.name_of(each): self._heard[each] for each in self._others() if each in self._heard}
         return heard | {self._node.settings.node_name: self._own}
 
@@ -83,13 +82,15 @@ class MemberFacts:
             self._view, self._heard, self._sent = view, {}, {}
         return sorted(view.group - {me}) if view is not None and me in view.group else []
 
-    async def _exchange(self, member: int) -> None:
+    async def _exchange(self) -> None:
+        due = [each for each in self._others() if self._heard.get(each, True) or self._sent.get(each) != self._own]
         own, heard, sent = self._own, self._heard, self._sent
-        try:
-            async with asyncio.timeout(ANSWER_S):
-                told = {"member": self._node.settings.node_id, "facts": own}
-                heard[member], sent[member] = await self._node.peers.call(member, _EXCHANGE, told), own
-        except ApiError, TimeoutError:
+
+        async def take(member: int, facts: Facts) -> None:
+            heard[member], sent[member] = facts, own
+
+        told = {"member": self._node.settings.node_id, "facts": own}
+        for member in set(due).difference(await self._node.peers.ask_all(due, _EXCHANGE, told, ANSWER_S, take=take)):
             sent.pop(member, None)
 
     async def _on_exchange(self, params: dict[str, Any]) -> Facts:

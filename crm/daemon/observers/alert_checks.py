@@ -57,19 +57,10 @@ class AlertChecks:
             raise ApiError(errors.NOT_FOUND, f"there is no enabled alert {alert}; expected {', '.join(known)}")
         members = {node.settings.node_id, *(node.controller.view.group if node.controller.view else ())}
         missing = {name: "it is offline" for number, name in node.settings.nodes if number not in members}
-
-        async def ask(member: int) -> list[dict[str, str]]:
-            try:
-                async with asyncio.timeout(TEST_LIMIT_S + 5):
-                    if member == node.settings.node_id:
-                        return await self._test_here({"alert": alert})
-                    return list(await node.peers.call(member, _TEST, {"alert": alert}))
-            except ApiError, TimeoutError:
-                missing[node.name_of(member)] = "it did not answer"
-                return []
-
-        answers = await asyncio.gather(*map(ask, sorted(members)))
-        return {"results": [each for answer in answers for each in answer], "missing": missing}
+        me = node.settings.node_id
+        answers = await node.peers.ask_all(sorted(members), _TEST, {"alert": alert}, TEST_LIMIT_S + 5, me=me)
+        missing |= {node.name_of(each): "it did not answer" for each in sorted(members - answers.keys())}
+        return {"results": [each for answer in answers.values() for each in answer], "missing": missing}
 
     async def _test_here(self, params: dict[str, Any]) -> list[dict[str, str]]:
         me = self._node.settings.node_name

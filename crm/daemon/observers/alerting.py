@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common import secrecy
-from agents.common.ipc.errors import ApiError
 from agents.common.linux import presence
 from agents.runner.environment import base_environment
 from agents.runner.paths import SHIPPED_ALERTS
@@ -160,12 +159,7 @@ class Alerting:
             "cause": record["cause"],
         }
         others = [] if view is None else sorted(view.group - {self._node.settings.node_id})
-        calls = (self._node.peers.call(number, "fencing_known", news) for number in others)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(TELL_LIMIT_S):
-                for answer in await asyncio.gather(*calls, return_exceptions=True):
-                    if isinstance(answer, BaseException) and not isinstance(answer, ApiError):
-                        raise answer
+        await self._node.peers.ask_all(others, "fencing_known", news, TELL_LIMIT_S)
 
     async def _on_fencing_known(self, params: dict[str, Any]) -> dict[str, Any]:
         names = ("target", "action", "ok", "text", "by")

@@ -181,20 +181,12 @@ class Observers:
         return [each for each in known if each[0] not in reachable and (not names or each[1] in names)]
 
     async def _gather(self, asked: list[int], params: dict[str, Any], missing: set[str]) -> list[Record]:
-        answers = await asyncio.gather(*(self._ask(number, params, missing) for number in asked))
-        return [record for answer in answers for record in answer]
-
-    async def _ask(self, number: int, params: dict[str, Any], missing: set[str]) -> list[Record]:
-        if number == self.node.settings.node_id:
-            return await self._read(params)
-        try:
-            async with asyncio.timeout(PEER_LIMIT_S):
-                answer = await self.node.peers.call(number, "events", params)
-            records: list[Record] = answer["events"]
-            return records
-        except ApiError, TimeoutError, KeyError, TypeError:
-            missing.add(self.node.name_of(number))
-            return []
+        me = self.node.settings.node_id
+        own = await self._read(params) if me in asked else []  # Its errors go to the client, and it has no limit.
+        answers = await self.node.peers.ask_all((each for each in asked if each != me), "events", params, PEER_LIMIT_S)
+        answers[me] = {"events": own}
+        missing.update(self.node.name_of(number) for number in asked if number not in answers)
+        return [record for number in asked if number in answers for record in answers[number]["events"]]
 
     async def _events_for_peer(self, params: dict[str, Any]) -> dict[str, Any]:
         return {"events": await self._read(params)}

@@ -120,7 +120,7 @@ class ConditionChecks:
             raise ApiError(BAD_REQUEST, f"kind: expected {' or '.join(RARE)}")
         dc = self._node.controller.dc
         if kind == Topic.FENCING and dc not in (None, self._node.settings.node_id):
-            await self._post(dc or 0, _REPEAT, {"kind": kind})
+            await self._node.peers.ask_all((dc or 0,), _REPEAT, {"kind": kind}, PEER_LIMIT_S)
         await self._on_repeat({"kind": kind})
         return {}
 
@@ -363,13 +363,9 @@ class ConditionChecks:
             self._shared_ms = now_ms()
             self._has_news, rows = False, rows_of(self._rounds, now_ms())
             self._node.conditions.post(self._me, rows, now_ms())
-            for member in self._members().keys() - {self._node.settings.node_id}:
-                self._tasks.start(self._post(member, _POST, {"member": self._me, "rows": rows}))
-
-    async def _post(self, member: int, method: str, params: dict[str, Any]) -> None:
-        with suppress(ApiError, TimeoutError):  # It gets the next post.
-            async with asyncio.timeout(PEER_LIMIT_S):
-                await self._node.peers.call(member, method, params)
+            # A member that misses this post gets the next one.
+            others, post = self._members().keys() - {self._node.settings.node_id}, {"member": self._me, "rows": rows}
+            self._tasks.start(self._node.peers.ask_all(others, _POST, post, PEER_LIMIT_S))
 
     async def _on_post(self, params: dict[str, Any]) -> None:
         self._node.conditions.post(params["member"], params["rows"], now_ms())

@@ -13,7 +13,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from agents.common.ipc.errors import ApiError
 from agents.common.process.daemon_thread import in_loose_thread
 from agents.runner.systemd import timer_stamps
 from agents.types import Operation
@@ -82,14 +81,11 @@ class TimerRuns:
         view, me = self._node.controller.view, self._node.settings.node_id
         with suppress(TimeoutError):
             async with asyncio.timeout(LIMIT_S):
-                own = await self._read()
-                await asyncio.gather(*(self._ask(each, own) for each in (view.group if view else ()) if each != me))
+                own = {"runs": await self._read()}
+                others = [each for each in (view.group if view else ()) if each != me]
+                await self._node.peers.ask_all(others, _EXCHANGE, own, None, take=lambda _, runs: self._take(runs))
                 return True
         return False
-
-    async def _ask(self, member: int, own: dict[str, int]) -> None:
-        with suppress(ApiError):  # The view has changed.
-            await self._take(await self._node.peers.call(member, _EXCHANGE, {"runs": own}))
 
     async def _on_exchange(self, params: dict[str, Any]) -> dict[str, int]:
         await self._take(params["runs"])

@@ -16,6 +16,7 @@ from collections.abc import Coroutine, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.linux import presence
 from agents.runner.environment import base_environment
@@ -51,7 +52,7 @@ class WindowChecks:
         self._tasks: set[asyncio.Task[None]] = set()
         node.api.method("maintenance.check", self.everywhere)
         node.api.method("maintenance.holds", self.holds)
-        node.peers.handler("maintenance.check", self._here)
+        node.peers.handler("maintenance.check", self._on_question)
 
     def on_record(self, record: Mapping[str, Any]) -> None:
         """Plan the checks again when the configuration has changed."""
@@ -96,32 +97,22 @@ class WindowChecks:
         call.only()
         settings, view = self._node.settings, self._node.controller.view
         members = sorted({settings.node_id, *(view.group if view is not None else ())})
-        answers = await asyncio.gather(*(self._ask(number) for number in members))
-        changes = [
-            {**each, "node": self._node.name_of(number)}
-            for number, answer in zip(members, answers, strict=True)
-            for each in answer or ()
-        ]
-        missing = [
-            self._node.name_of(number) for number, answer in zip(members, answers, strict=True) if answer is None
-        ]
-        return {"changes": changes, "missing": missing}
+        name_of = self._node.name_of
+        answers = await self._node.peers.ask_all(members, "maintenance.check", {}, ASKED_LIMIT_S, me=settings.node_id)
+        changes = [{**each, "node": name_of(number)} for number, own in answers.items() for each in own["changes"]]
+        return {"changes": changes, "missing": [name_of(number) for number in members if number not in answers]}
 
-    async def _ask(self, number: int) -> list[dict[str, Any]] | None:
-        """Return the changes on a member; None if it does not answer."""
-        try:
-            async with asyncio.timeout(ASKED_LIMIT_S):
-                here = number == self._node.settings.node_id
-                answer = await (self._here({}) if here else self._node.peers.call(number, "maintenance.check", {}))
-            return [dict(each) for each in answer["changes"]]
-        except (ApiError, OSError, TimeoutError, ValueError, KeyError, TypeError) as error:
-            _log.info("%s did not check its resources: %s", self._node.name_of(number), error)
-            return None
-
-    async def _here(self, params: dict[str, Any]) -> dict[str, Any]:
+    async def _here(self) -> dict[str, Any]:
         ended = await run_process((*_crm(), *_CHECK), base_environment(self._node.executing.runner.paths), LIMIT_MS)
         found: dict[str, Any] = json.loads(ended.stdout)
         return found
+
+    async def _on_question(self, params: dict[str, Any]) -> dict[str, Any]:
+        try:
+            return {"changes": (await self._here())["changes"]}
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            _log.info("this node did not check its resources: %s", error)
+            raise ApiError(errors.FAILED, f"the check has failed: {error}") from None
 
     async def close(self) -> None:
         """End the checks that are planned or under way."""
@@ -146,7 +137,7 @@ class WindowChecks:
     async def _check(self, window: Window) -> None:
         fields: dict[str, Any] = {"what": window.name or "the cluster", "end_ms": window.end_s * 1000}
         try:
-            found = await self._here({})
+            found = await self._here()
             changes = [_result(each) for each in found["changes"] if _concerns(window, each["resource"])]
             fields |= {"checked": found["checked"], "changes": changes, "text": ""}
         except (OSError, ValueError, KeyError, TypeError) as error:

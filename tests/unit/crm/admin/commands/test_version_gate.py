@@ -19,6 +19,7 @@ from crm.api.client import Client
 from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.config import releases
+from crm.daemon.base.peers import Peers
 from crm.daemon.controller import member_releases
 from crm.forecast.review import problems
 from crm.health.finding import Level
@@ -148,6 +149,12 @@ def test_each_running_keeper_has_a_release():
     assert dict(member_releases.keepers(attributes)) == {"new": VERSION, "unnamed": "0"}
 
 
+def peers_with(call):
+    peers = Peers(lambda member, payload: None)
+    peers.call = call
+    return peers
+
+
 def controller_with(processes):
     """Return a synchronised controller whose members have these ids of crm processes."""
     facts = {member: SimpleNamespace(crm_id=crm_id) for member, crm_id in processes.items()}
@@ -161,9 +168,7 @@ def test_only_a_new_process_is_asked_for_its_release():
         asked.append(member)
         return {"release": running[member]}
 
-    node = SimpleNamespace(
-        settings=SimpleNamespace(node_id=1), peers=SimpleNamespace(call=describe), name_of="n{}".format
-    )
+    node = SimpleNamespace(settings=SimpleNamespace(node_id=1), peers=peers_with(describe), name_of="n{}".format)
     known = member_releases.MemberReleases(node)
     node.controller = controller_with({1: "a", 2: "b", 3: "c", 4: "d"})
     asyncio.run(known.present())
@@ -186,7 +191,7 @@ def test_a_restarted_daemon_knows_the_release_of_a_node_that_is_off(tmp_path, mo
             SimpleNamespace(
                 settings=SimpleNamespace(node_id=2, state_dir=tmp_path),
                 controller=controller_with(dict.fromkeys(group, "first")),
-                peers=SimpleNamespace(call=describe),
+                peers=peers_with(describe),
                 name_of="n{}".format,
                 changed=Idle(),
             )
