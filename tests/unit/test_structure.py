@@ -136,7 +136,6 @@ OWN_DEADLINES = {
     "agents.storage.drbd.maintenance": "Progress moves the deadline.",
     "crm.workflows.drill.procedure": "Likewise.",
     "crm.admin.verbs.lifecycle": "The daemon does the waiting, and a ban is renewed meanwhile.",
-    "crm.shell.cluster.inviting": "",
 }
 
 

@@ -2,13 +2,13 @@
 and the keys."""
 
 import sys
-import time
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from agents.common.ipc.errors import UNAVAILABLE, ApiError
+from agents.common.process.waiting import poll
 from crm.shell import textfile
 from crm.shell.cluster import nodes
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
@@ -99,16 +99,16 @@ def _electorate(shell: Shell) -> dict[str, Any] | None:
     """
     if not daemons.answers(shell.live):
         return None
-    deadline = time.monotonic() + daemons.START_LIMIT_S
-    while True:
+    for _ in poll(daemons.START_LIMIT_S, daemons.POLL_S):
         try:
             standing: dict[str, Any] = shell.live.call("messaging.query", name="quorum").get("standing") or {}
         except ApiError as error:  # Right after `crm cluster init`, messaging may still be starting.
-            if error.code != UNAVAILABLE or time.monotonic() > deadline:
+            if error.code != UNAVAILABLE:
                 raise
-            time.sleep(daemons.POLL_S)
+            failure = error
         else:
             return standing.get("roll")
+    raise failure
 
 
 def _secrets(shell: Shell) -> dict[str, dict[str, str]]:
