@@ -107,7 +107,8 @@ class Stream(asyncio.Protocol):
             return
         if not self._over and not self.problem:
             self._end("")
-            self._transport.close()
+            if not self._transport.is_closing():  # After a second call, asyncio forgets the TLS connection.
+                self._transport.close()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(CLOSING_S):
                     await self._closed.wait()
