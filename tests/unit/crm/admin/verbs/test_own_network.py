@@ -26,8 +26,8 @@ def test_the_fact_and_the_repair_are_named(found: dict[str, Any], words: str, co
     address = "fd00::1" if found["ifname"] == "ens3" else "10.0.0.1"
     told = trouble([found], [address], failing=True)
     assert told is not None
-    assert words in told["text"]
-    assert told["command"] == command
+    assert words in told.text
+    assert told.command == command
 
 
 def test_one_link_that_works_is_enough() -> None:
