@@ -30,66 +30,30 @@ SUBJECTS: Final = frozendict(
 class Command(Request):
     """The options that belong to no single request."""
 
-    units: Annotated[
-        tuple[str, ...],
-        Option(
-            "units [UNIT]...",
-            "systemd units, in the order of their start.",
-            "Units",
-            Kind.UNITS,
-            hint="such as shop.service",
-        ),
-    ] = ()
-    vm: Annotated[
-        str,
-        Option(
-            "--vm NAME",
-            "A virtual machine of libvirt.",
-            "Name",
-            Kind.MACHINES,
-            note="A machine that libvirt has on one of the nodes",
-            key="name",
-        ),
-    ] = ""
-    container: Annotated[
-        str,
-        Option(
-            "--container NAME",
-            "A container of podman.",
-            "Name",
-            Kind.CONTAINERS,
-            note="A container of podman, or the name for a new one",
-            key="name",
-        ),
-    ] = ""
-    compose: Annotated[
-        str,
-        Option(
-            "--compose FOLDER",
-            "A running project of Docker Compose, with data and images.",
-            "Folder",
-            Kind.PROJECTS,
-            hint="such as /srv/paperless",
-            note="The project runs from there",
-            key="folder",
-        ),
-    ] = ""
+    units: Annotated[tuple[str, ...], Option(
+        "units [UNIT]...", "systemd units, in the order of their start.", "Units", Kind.UNITS,
+        hint="such as shop.service",
+    )] = ()  # fmt: skip
+    vm: Annotated[str, Option(
+        "--vm NAME", "A virtual machine of libvirt.", "Name", Kind.MACHINES,
+        note="A machine that libvirt has on one of the nodes", key="name",
+    )] = ""  # fmt: skip
+    container: Annotated[str, Option(
+        "--container NAME", "A container of podman.", "Name", Kind.CONTAINERS,
+        note="A container of podman, or the name for a new one", key="name",
+    )] = ""  # fmt: skip
+    compose: Annotated[str, Option(
+        "--compose FOLDER", "A running project of Docker Compose, with data and images.", "Folder", Kind.PROJECTS,
+        hint="such as /srv/paperless", note="The project runs from there", key="folder",
+    )] = ""  # fmt: skip
     no_check: Annotated[
         bool, Option("--no-check", "Remove the service's checks.", "Remove the checks", Kind.WITH_ADDRESS)
     ] = False
-    as_proposed: Annotated[
-        bool,
-        Option(
-            "--as-proposed",
-            "Also protect the folders and units that the command finds.",
-            "Add what is found",
-            Kind.UNITS,
-            note="The folders and units that belong to the application. The plan shows them before anything changes",
-            usual=True,
-            key="proposal",
-            choices=("only propose them", "protect them, too"),
-        ),
-    ] = False
+    as_proposed: Annotated[bool, Option(
+        "--as-proposed", "Also protect the folders and units that the command finds.", "Add what is found", Kind.UNITS,
+        note="The folders and units that belong to the application. The plan shows them before anything changes",
+        usual=True, key="proposal", choices=("only propose them", "protect them, too"),
+    )] = False  # fmt: skip
 
 
 _ORDER: Final = (

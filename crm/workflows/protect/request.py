@@ -17,77 +17,40 @@ lazy from crm.cib.values import ID
 lazy from crm.workflows.protect.service import Service
 lazy from crm.workflows.wizards.recipes import WizardError
 
-Address = Annotated[
-    str,
-    Option(
-        "--ip ADDRESS",
-        "An unused address that moves with them.",
-        "Address",
-        Kind.WITH_ADDRESS,
-        hint="such as 192.0.2.10",
-        note="An unused IP address, or a provider's floating IP, that moves with it",
-        usual=True,
-        elsewhere="A virtual machine sets its own address",
-        twice="--ip is given twice; expected one address. More can be added with:  crm script run virtual-ip",
-    ),
-]
-Checks = Annotated[
-    tuple[str, ...] | None,
-    Option(
-        "--check CHECK",
-        "Finds a hang: http://localhost:8080/health, tcp://localhost:8080 or a command. Repeatable.",
-        "Check",
-        Kind.WITH_ADDRESS,
-        hint="such as http://localhost:8080/health",
-        note="It finds a hang: a URL with http, https or tcp, or a command that runs as root. UDP needs a command",
-        usual=True,
-        empty="--no-check",
-    ),
-]
-Nodes = Annotated[
-    tuple[str, ...],
-    Option(
-        "--node NODE",
-        "Use only this node. Repeatable. Default: all.",
-        "Nodes",
-        note="Only these may run it. Default: all",
-        key="nodes",
-    ),
-]
+Address = Annotated[str, Option(
+    "--ip ADDRESS", "An unused address that moves with them.", "Address", Kind.WITH_ADDRESS, hint="such as 192.0.2.10",
+    note="An unused IP address, or a provider's floating IP, that moves with it", usual=True,
+    elsewhere="A virtual machine sets its own address",
+    twice="--ip is given twice; expected one address. More can be added with:  crm script run virtual-ip",
+)]  # fmt: skip
+Checks = Annotated[tuple[str, ...] | None, Option(
+    "--check CHECK", "Finds a hang: http://localhost:8080/health, tcp://localhost:8080 or a command. Repeatable.",
+    "Check", Kind.WITH_ADDRESS, hint="such as http://localhost:8080/health",
+    note="It finds a hang: a URL with http, https or tcp, or a command that runs as root. UDP needs a command",
+    usual=True, empty="--no-check",
+)]  # fmt: skip
+Nodes = Annotated[tuple[str, ...], Option(
+    "--node NODE", "Use only this node. Repeatable. Default: all.", "Nodes", note="Only these may run it. Default: all",
+    key="nodes",
+)]  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
 class NeedsRequest(Request):
     """Names of other services. Those in `restart_with` and `beside` are needed, too."""
 
-    needs: Annotated[
-        tuple[str, ...],
-        Option(
-            "--needs SERVICE",
-            "Start after this database or service. Repeatable.",
-            "Needs",
-            note="It starts after these, and runs on during their failover",
-            usual=True,
-        ),
-    ] = ()
-    restart_with: Annotated[
-        tuple[str, ...],
-        Option(
-            "--restart-with SERVICE",
-            "Need it, and restart when it does. Repeatable.",
-            "Restart with",
-            note="It needs these, and cannot connect again by itself",
-        ),
-    ] = ()
-    beside: Annotated[
-        tuple[str, ...],
-        Option(
-            "--beside SERVICE",
-            "Need it, and run on its primary's node. Repeatable.",
-            "Run beside",
-            note="It needs these on its own node, as for localhost",
-        ),
-    ] = ()
+    needs: Annotated[tuple[str, ...], Option(
+        "--needs SERVICE", "Start after this database or service. Repeatable.", "Needs",
+        note="It starts after these, and runs on during their failover", usual=True,
+    )] = ()  # fmt: skip
+    restart_with: Annotated[tuple[str, ...], Option(
+        "--restart-with SERVICE", "Need it, and restart when it does. Repeatable.", "Restart with",
+        note="It needs these, and cannot connect again by itself",
+    )] = ()  # fmt: skip
+    beside: Annotated[tuple[str, ...], Option(
+        "--beside SERVICE", "Need it, and run on its primary's node. Repeatable.", "Run beside",
+        note="It needs these on its own node, as for localhost",
+    )] = ()  # fmt: skip
     removed: Annotated[
         tuple[str, ...], Option("--no-needs SERVICE", "No longer need it. Repeatable.", "No longer needs")
     ] = ()
@@ -104,41 +67,22 @@ class ProtectRequest(Request):
     units: tuple[str, ...]
     ip: Address = ""
     checks: Checks = None
-    name: Annotated[
-        str,
-        Option(
-            "--name NAME",
-            "The service's name. Default: that of the first unit.",
-            "Name",
-            Kind.SERVICES,
-            note="Default: that of the first unit, or of the project",
-        ),
-    ] = ""
+    name: Annotated[str, Option(
+        "--name NAME", "The service's name. Default: that of the first unit.", "Name", Kind.SERVICES,
+        note="Default: that of the first unit, or of the project",
+    )] = ""  # fmt: skip
     nodes: Nodes = ()
     access: AccessRequest = field(default_factory=AccessRequest)
-    cron: Annotated[
-        tuple[str, ...],
-        Option(
-            "--cron FILE",
-            "Run its cron jobs only on the active node. Repeatable.",
-            "Cron jobs",
-            Kind.SERVICES,
-            hint="such as /etc/cron.d/shop",
-            note="Files whose jobs run only on the active node",
-        ),
-    ] = ()
+    cron: Annotated[tuple[str, ...], Option(
+        "--cron FILE", "Run its cron jobs only on the active node. Repeatable.", "Cron jobs", Kind.SERVICES,
+        hint="such as /etc/cron.d/shop", note="Files whose jobs run only on the active node",
+    )] = ()  # fmt: skip
     folders: FolderRequest = field(default_factory=FolderRequest)
     needs: NeedsRequest = field(default_factory=NeedsRequest)
-    test: Annotated[
-        str | None,
-        Option(
-            "--test COMMAND",
-            "Each node tests changed settings with it. '': none.",
-            "Test of settings",
-            Kind.SERVICES,
-            hint="such as shop --check",
-        ),
-    ] = None
+    test: Annotated[str | None, Option(
+        "--test COMMAND", "Each node tests changed settings with it. '': none.", "Test of settings", Kind.SERVICES,
+        hint="such as shop --check",
+    )] = None  # fmt: skip
 
     def checked(self) -> Self:
         problems = [text for each in self.units or [""] if (text := _mistake(each))]

@@ -24,47 +24,26 @@ _option = partial(
 class AccessRequest(Request):
     """An empty value keeps what the service has. `key`: the content of `key_file`."""
 
-    port: Annotated[
-        str,
-        _option(
-            "--probe-port PORT",
-            "Only the node that serves answers there. none: remove it.",
-            "Probe port",
-            note="Only the node that serves answers a load balancer there. none removes it",
-        ),
-    ] = ""
-    name: Annotated[
-        str,
-        _option(
-            "--dns-name NAME",
-            "A name that leads to the node that serves. none: remove it.",
-            "DNS name",
-            hint="shop.example.com",
-        ),
-    ] = ""
-    addresses: Annotated[
-        tuple[str, ...],
-        _option(
-            "--dns-address NODE=ADDRESS",
-            "Where clients reach a node. Repeatable.",
-            "DNS addresses",
-            hint="such as alpha=203.0.113.1 beta=198.51.100.1",
-        ),
-    ] = ()
-    servers: Annotated[
-        tuple[str, ...],
-        _option("--dns-server SERVER", "It takes the updates. Default: that of the SOA record.", "DNS servers"),
-    ] = ()
+    port: Annotated[str, _option(
+        "--probe-port PORT", "Only the node that serves answers there. none: remove it.", "Probe port",
+        note="Only the node that serves answers a load balancer there. none removes it",
+    )] = ""  # fmt: skip
+    name: Annotated[str, _option(
+        "--dns-name NAME", "A name that leads to the node that serves. none: remove it.", "DNS name",
+        hint="shop.example.com",
+    )] = ""  # fmt: skip
+    addresses: Annotated[tuple[str, ...], _option(
+        "--dns-address NODE=ADDRESS", "Where clients reach a node. Repeatable.", "DNS addresses",
+        hint="such as alpha=203.0.113.1 beta=198.51.100.1",
+    )] = ()  # fmt: skip
+    servers: Annotated[tuple[str, ...], _option(
+        "--dns-server SERVER", "It takes the updates. Default: that of the SOA record.", "DNS servers",
+    )] = ()  # fmt: skip
     key_file: Annotated[str, _option("--dns-key FILE", "The output of tsig-keygen or keymgr -t.", "DNS key")] = ""
-    ttl: Annotated[
-        str,
-        _option(
-            "--dns-ttl SECONDS",
-            "The record's TTL. Default: 30.",
-            "DNS TTL",
-            note="Seconds that it adds to a failover. Default: 30",
-        ),
-    ] = ""
+    ttl: Annotated[str, _option(
+        "--dns-ttl SECONDS", "The record's TTL. Default: 30.", "DNS TTL",
+        note="Seconds that it adds to a failover. Default: 30",
+    )] = ""  # fmt: skip
     command: Annotated[
         str, _option("--dns-command COMMAND", "It writes the record instead, and runs as root.", "DNS command")
     ] = ""

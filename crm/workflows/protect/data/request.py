@@ -19,35 +19,20 @@ _option = partial(Option, kinds=~Kind.MACHINES)
 class DataRequest(Request):
     """`devices`: each is DEVICE for both nodes, or NODE=DEVICE."""
 
-    folders: Annotated[
-        tuple[str, ...],
-        _option(
-            "--data FOLDER",
-            "Move it onto DRBD: no flushed write is lost. Repeatable.",
-            "Data",
-            hint="such as /var/lib/shop",
-            note="Folders that move onto DRBD, so that no flushed write is lost. The application stops for a moment",
-            usual=True,
-        ),
-    ] = ()
-    size: Annotated[
-        str,
-        _option(
-            "--data-size SIZE",
-            "The size of that volume, such as 20G.",
-            "Size for the data",
-            hint="default: three times as much, and at least 1G",
-        ),
-    ] = ""
-    devices: Annotated[
-        tuple[str, ...],
-        _option(
-            "--data-device [NODE=]DEVICE",
-            "An empty device for it. Repeatable.",
-            "Devices for the data",
-            hint="such as /dev/sdb or alpha=/dev/sdb",
-        ),
-    ] = ()
+    folders: Annotated[tuple[str, ...], _option(
+        "--data FOLDER", "Move it onto DRBD: no flushed write is lost. Repeatable.", "Data",
+        hint="such as /var/lib/shop",
+        note="Folders that move onto DRBD, so that no flushed write is lost. The application stops for a moment",
+        usual=True,
+    )] = ()  # fmt: skip
+    size: Annotated[str, _option(
+        "--data-size SIZE", "The size of that volume, such as 20G.", "Size for the data",
+        hint="default: three times as much, and at least 1G",
+    )] = ""  # fmt: skip
+    devices: Annotated[tuple[str, ...], _option(
+        "--data-device [NODE=]DEVICE", "An empty device for it. Repeatable.", "Devices for the data",
+        hint="such as /dev/sdb or alpha=/dev/sdb",
+    )] = ()  # fmt: skip
     source: SourceNode = ""
 
     def checked(self) -> Self:

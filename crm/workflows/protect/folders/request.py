@@ -25,35 +25,22 @@ SourceNode = Annotated[
 class FolderRequest(Request):
     """A value that is None keeps what the service has."""
 
-    added: Annotated[
-        tuple[str, ...],
-        _option(
-            "--folder PATH",
-            "Keep this folder or file equal on all nodes. Repeatable.",
-            "Folders",
-            hint="such as /srv/shop /etc/shop",
-            note="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
-            usual=True,
-            key="folders",
-        ),
-    ] = ()
-    removed: Annotated[
-        tuple[str, ...],
-        _option(
-            "--no-folder PATH",
-            "No longer copy it. Repeatable.",
-            "No longer copy",
-            note="Each node keeps the files that it has",
-        ),
-    ] = ()
-    exclude: Annotated[
-        tuple[str, ...] | None,
-        _option("--exclude PATTERN", "Do not copy such files. Repeatable.", "Leave out", hint="such as *.tmp cache"),
-    ] = None
-    reload_on: Annotated[
-        tuple[str, ...] | None,
-        _option("--reload-on PATH", "Reload the service when this changes. Repeatable.", "Reload on"),
-    ] = None
+    added: Annotated[tuple[str, ...], _option(
+        "--folder PATH", "Keep this folder or file equal on all nodes. Repeatable.", "Folders",
+        hint="such as /srv/shop /etc/shop",
+        note="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
+        usual=True, key="folders",
+    )] = ()  # fmt: skip
+    removed: Annotated[tuple[str, ...], _option(
+        "--no-folder PATH", "No longer copy it. Repeatable.", "No longer copy",
+        note="Each node keeps the files that it has",
+    )] = ()  # fmt: skip
+    exclude: Annotated[tuple[str, ...] | None, _option(
+        "--exclude PATTERN", "Do not copy such files. Repeatable.", "Leave out", hint="such as *.tmp cache",
+    )] = None  # fmt: skip
+    reload_on: Annotated[tuple[str, ...] | None, _option(
+        "--reload-on PATH", "Reload the service when this changes. Repeatable.", "Reload on",
+    )] = None  # fmt: skip
     reload_with: Annotated[
         str | None, _option("--reload-with COMMAND", "The command for that. Default: systemd's.", "Reload with")
     ] = None

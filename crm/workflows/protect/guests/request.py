@@ -30,36 +30,24 @@ class GuestRequest(Request):
 
     agent: str
     name: str
-    image: Annotated[
-        str,
-        _option("--image IMAGE", "The container's image.", "Image", note="For a new container. Each node must have it"),
-    ] = ""
+    image: Annotated[str, _option(
+        "--image IMAGE", "The container's image.", "Image", note="For a new container. Each node must have it",
+    )] = ""  # fmt: skip
     ip: Address = ""
-    publish: Annotated[
-        tuple[str, ...],
-        _option(
-            "--publish PORT:INSIDE", "A port of the container. Repeatable.", "Ports", hint="such as 80:8080 443:8443"
-        ),
-    ] = ()
-    volume: Annotated[
-        tuple[str, ...],
-        _option("--volume FOLDER:INSIDE", "A folder for it. Repeatable.", "Folders", hint="such as /srv/shop:/data"),
-    ] = ()
-    env: Annotated[
-        tuple[str, ...],
-        _option("--env NAME=VALUE", "A variable for it. Repeatable.", "Variables", hint="such as MODE=live"),
-    ] = ()
+    publish: Annotated[tuple[str, ...], _option(
+        "--publish PORT:INSIDE", "A port of the container. Repeatable.", "Ports", hint="such as 80:8080 443:8443",
+    )] = ()  # fmt: skip
+    volume: Annotated[tuple[str, ...], _option(
+        "--volume FOLDER:INSIDE", "A folder for it. Repeatable.", "Folders", hint="such as /srv/shop:/data",
+    )] = ()  # fmt: skip
+    env: Annotated[tuple[str, ...], _option(
+        "--env NAME=VALUE", "A variable for it. Repeatable.", "Variables", hint="such as MODE=live",
+    )] = ()  # fmt: skip
     nodes: Nodes = ()
-    live: Annotated[
-        bool | None,
-        Option(
-            "--live/--no-live",
-            "Whether the machine moves by live migration.",
-            "Live migration",
-            Kind.MACHINES,
-            choices=("default: as before, or yes for a new one", "yes", "no"),
-        ),
-    ] = None
+    live: Annotated[bool | None, Option(
+        "--live/--no-live", "Whether the machine moves by live migration.", "Live migration", Kind.MACHINES,
+        choices=("default: as before, or yes for a new one", "yes", "no"),
+    )] = None  # fmt: skip
     checks: Checks = None
     needs: NeedsRequest = field(default_factory=NeedsRequest)
 
