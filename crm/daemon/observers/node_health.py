@@ -214,11 +214,9 @@ class NodeHealth:
 
     async def _ask(self, member: int, suspects: list[tuple[Target, Users]]) -> None:
         asked_ms, questions = now_ms(), [[target.kind, users.all] for target, users in suspects]
-        places = [users.places for _, users in suspects]
+        params = {"questions": questions, "places": [users.places for _, users in suspects]}
         # A member without an answer keeps its last proof, which grows old.
-        with suppress(ApiError, TimeoutError):
-            async with asyncio.timeout(ANSWER_S):
-                answers = await self._node.peers.call(member, _PROOFS, {"questions": questions, "places": places})
+        for answers in (await self._node.peers.ask_all((member,), _PROOFS, params, ANSWER_S)).values():
             for (target, _), answer in zip(suspects, answers, strict=True):
                 proof = None if answer is None else Proof.from_json(answer)
                 self._tracker.on_proof(target, self._node.name_of(member), proof, asked_ms, now_ms())
