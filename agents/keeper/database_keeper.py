@@ -36,7 +36,7 @@ EAGER_S: Final = 2.0
 ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
-UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED, Condition.RECOVERING)
+UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED, Condition.RECOVERING, Condition.OVERTAKEN)
 SETTLED: Final = (Condition.ENTITLED, Condition.WITNESS, Condition.READER)
 """The conditions in which a keeper may rest."""
 NOT_YET_WRITABLE: Final = "the promotion has not ended"
@@ -175,6 +175,7 @@ class DatabaseKeeper(Loop):
             ballot=self._own_ballot,
             claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
             unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
+            unchecked=notes.unchecked,
             unready=rules.is_unready(condition, view.reports),
         )
         return with_position(report, self._me, known, notes, copy, condition)
@@ -191,7 +192,7 @@ class DatabaseKeeper(Loop):
         known = rules.know(self._me, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
         if view.void:
             known = stale_record.doubt(self._me, known, notes, view.nodes, view.reports)
-        known = self._comparison.add_to(known, view.reports, self._clock.steady_s())
+        known = self._comparison.add_to(known, view.reports, view.present, self._clock.steady_s())
         return known._replace(outranked=True) if view.restored - {self._me} and not known.source else known
 
     def _is_chosen(self, view: View, known: Knowledge) -> bool:

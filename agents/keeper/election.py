@@ -4,13 +4,14 @@ Theory of operation. The cluster asks for a promotion only when no primary runs.
 ballot, and each other copy answers with the end of its WAL. A keeper reads the cluster before its server, so no answer
 is older than the last commit. The candidate streams from a copy that is ahead, until `rules.is_elected` holds. So the
 cluster may choose any standby, and a copy that is never promoted can still supply the last writes.
+
+A standby that has just started gets in the same way what the other copies have beyond it (`comparison`).
 """
 
 import os
 from collections.abc import Callable
 from typing import Final
 
-from agents.common.formats.replication_record import ReplicationRecord
 from agents.keeper import rules
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster, NotNow, Replaying, View
@@ -38,10 +39,14 @@ class Election:
         self._cluster = cluster
         self._progress: tuple[Position, float] | None = None
 
-    def win(self, view: View, record: ReplicationRecord, copy: Copy) -> dict[str, Position]:
+    def win(self, view: View, known: rules.Knowledge, copy: Copy) -> dict[str, Position]:
         """Return the votes that elect this copy. Raise NotNow until it has them, and AgentFailure if it cannot."""
+        record = known.record
+        assert record is not None
         votes = rules.votes_for(self.ballot, record, view.reports)
-        if rules.is_elected(self._me, record, copy, votes):
+        if rules.is_elected(self._me, record, copy, votes) and not rules.is_overtaken(
+            known, self._notebook.notes.past, copy
+        ):
             return votes
         ahead = [node for node, end in votes.items() if copy.position and end > copy.position]
         if not ahead or copy.position is None:

@@ -51,7 +51,7 @@ class Past(NamedTuple):
     the cluster. `doubtful`: it may have acknowledged writes that no other copy has. `stuck`: an LSN beyond which it has
     confirmed WAL that it could not replay. `failed`: its last promotion has failed. `restoring`: it is a backup that
     has neither been promoted nor followed a primary. `approved`: the time of the last start that has turned out well,
-    even if a person has made it.
+    even if a person has made it. `passed_over`: an unchecked promotion has happened since it last followed a primary.
     """
 
     led: bool | None = None
@@ -63,6 +63,7 @@ class Past(NamedTuple):
     failed: bool = False
     restoring: bool = False
     approved: int = 0
+    passed_over: bool = False
 
 
 class Stage(StrEnum):
@@ -86,7 +87,8 @@ class Notes(NamedTuple):
     `era`: that of its own data, or 0 if they are from before the cluster. `wal` and `tablespaces`: the folders outside
     the data folder, during a copy. `superseded`: folders with former data, to delete when this copy is entitled.
     `kept`: those that only a person may delete. `attempt`: the record from before a promotion that has not ended.
-    `shared`: the settings that the agent has written for the parameter `settings`.
+    `shared`: the settings that the agent has written for the parameter `settings`. `unchecked`: the version of the
+    last record with which a newly started copy was promoted, although another one may have had more (`comparison`).
     """
 
     record: ReplicationRecord | None = None
@@ -100,6 +102,7 @@ class Notes(NamedTuple):
     past: Past = Past()
     attempt: ReplicationRecord | None = None
     shared: tuple[str, ...] = ()
+    unchecked: tuple[int, int] = (0, 0)
 
     def keeping_all(self) -> Notes:
         """Return the notes for a database that may lack what has superseded this node's former data."""
@@ -140,6 +143,7 @@ class Report(NamedTuple):
     works on WAL that it has received, and can pass that on only afterwards. `database`: the identifier of its data;
     None if no keeper runs there. `unready`: it cannot vote yet, so nobody should begin an election that needs it.
     `reached`: the position of an entitled copy while no primary serves. `rising`: that may not be its end yet.
+    `unchecked`: as in its notes.
     """
 
     record: ReplicationRecord | None = None
@@ -160,6 +164,7 @@ class Report(NamedTuple):
     unready: bool = False
     reached: Position = NOWHERE
     rising: bool = False
+    unchecked: tuple[int, int] = (0, 0)
 
 
 class Copy(NamedTuple):
@@ -217,6 +222,7 @@ def parse_notes(text: str) -> Notes | None:
         return notes._replace(
             kept=tuple(each.get("kept", ())),
             shared=tuple(each.get("shared", ())),
+            unchecked=_unchecked(each),
             past=past._replace(end=Position(*past.end)),
             attempt=replication_record.parse(each.get("attempt", "")),
         )
@@ -230,6 +236,7 @@ def parse_report(text: str) -> Report | None:
     try:
         each = json.loads(text)
         source = _source(each["source"]) if each["source"] else None
+        each["unchecked"] = _unchecked(each)
         report = Report(**{name: each[name] for name in Report._fields})
         record, floor = _known(each)
         vote, reached = _vote(each["vote"]) if each["vote"] else None, Position(*map(int, each["reached"]))
@@ -241,6 +248,11 @@ def parse_report(text: str) -> Report | None:
 
 def _known(fields: Any) -> tuple[ReplicationRecord | None, Position]:
     return replication_record.parse(str(fields["record"])), Position(*map(int, fields["floor"]))
+
+
+def _unchecked(fields: Any) -> tuple[int, int]:
+    era, serial = fields.get("unchecked", (0, 0))  # 0.6.0 has no such field.
+    return int(era), int(serial)
 
 
 def _vote(fields: Any) -> Vote:

@@ -59,9 +59,11 @@ class Promoting(ABC):
                     # An earlier Store may have failed and yet taken effect.
                     if not (self._before and rules.is_promoting(self._me, known.record, self._before)):
                         self._before = known.record or record
+                    if known.uncompared:  # The note comes first, because the Store removes the evidence.
+                        self._notebook.note(rules.learn(self._notebook.notes, [Report(unchecked=record.version)]))
                     self._cluster.succeed(known.record, record, view)
                     notes = rules.learn(self._notebook.notes, [Report(record)])
-                    past = self._stored(notes.past)
+                    past = self._stored(notes.past)._replace(passed_over=False)
                     self._notebook.note(notes._replace(era=record.era, attempt=self._before, past=past))
                     self._log(f"stored {record.text()}")
                 case WaitFor():

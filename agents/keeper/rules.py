@@ -99,8 +99,9 @@ class Knowledge(NamedTuple):
     `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair. `outranked`: the
     database has to go on from another copy. `replaceable`: another copy is fit for a promotion. `voters`: the other
     nodes that run a sound copy, and can answer a ballot. `ahead`: the furthest position of the copies with which
-    this one is compared. `patient`: it still waits for them. `rising`: one of them may get further, or
-    the last primary has not judged its own copy yet.
+    this one is compared. `patient`: it still waits for them. `rising`: one of them may get further or has yet
+    to start, or the last primary has not judged its own copy yet. `uncompared`: this copy has just started, and another
+    entitled one may have more.
     """
 
     record: ReplicationRecord | None
@@ -115,6 +116,7 @@ class Knowledge(NamedTuple):
     ahead: Position = NOWHERE
     patient: bool = False
     rising: bool = False
+    uncompared: bool = False
 
 
 def binds(nodes: Collection[str], present: Collection[str], off: Collection[str]) -> bool:
@@ -151,6 +153,8 @@ def breach(me: str, last: ReplicationRecord | None, new: ReplicationRecord) -> s
 
 def learn(notes: Notes, reports: Collection[Report]) -> Notes:
     """Return the notes with the newest record and the highest floor that anybody has."""
+    if (unchecked := max((each.unchecked for each in reports), default=notes.unchecked)) > notes.unchecked:
+        notes = notes._replace(unchecked=unchecked, past=notes.past._replace(passed_over=True))
     known = [(each.record, each.floor) for each in (Report(notes.record, notes.floor), *reports) if each.record]
     if not known:
         return notes
@@ -236,7 +240,7 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
 
 def _of_sound_copy(me: str, known: Knowledge, record: ReplicationRecord, past: Past, copy: Copy) -> Condition:
     """Return the condition of an entitled copy that has reached the floor."""
-    is_behind = _end(past, copy) < known.ahead
+    is_behind = is_overtaken(known, past, copy)
     if is_behind and me == record.primary:
         # A primary sends only what is on its disk. So it was set back, if a standby has more.
         return Condition.RECOVERING if copy.rereading else Condition.OLD
@@ -246,12 +250,24 @@ def _of_sound_copy(me: str, known: Knowledge, record: ReplicationRecord, past: P
         return Condition.OUTRANKED
     if not is_covered(record, {me, *known.voters}):
         return Condition.UNCONFIRMED
-    if known.patient and (known.rising or is_behind):
-        # A standby cannot tell whether it was set back, or only lacks commits of which no client was told.
+    if known.patient and known.rising:
         return Condition.RECOVERING
+    if known.patient and is_behind:
+        # A standby cannot tell whether it was set back, or only lacks commits of which no client was told.
+        return Condition.OVERTAKEN
     if past.failed or copy.full:
         return Condition.FULL if copy.full else Condition.UNPROVEN
     return Condition.LAGGING if copy.lagging else Condition.ENTITLED
+
+
+def is_overtaken(known: Knowledge, past: Past, copy: Copy) -> bool:
+    """Return whether a copy that has just started has less than another one."""
+    return _end(past, copy) < known.ahead
+
+
+def needs_votes(me: str, known: Knowledge, past: Past, copy: Copy) -> bool:
+    """Return whether a promotion has to begin with an election, which fetches what the copy lacks."""
+    return known.record is not None and (not is_covered(known.record, {me}) or is_overtaken(known, past, copy))
 
 
 def _end(past: Past, copy: Copy) -> Position:
@@ -273,7 +289,7 @@ def is_unready(found: Condition, reports: Mapping[str, Report]) -> bool:
 def ballot_for(me: str, known: Knowledge, notes: Notes, copy: Copy, reports: Mapping[str, Report]) -> str:
     """Return the ballot that this copy has to answer; empty if there is none, or if its WAL proves nothing."""
     ballot = max((each.ballot for node, each in reports.items() if node != me), default="")
-    sound = (*PROMOTABLE, Condition.UNINFORMED, Condition.UNCONFIRMED)
+    sound = (*PROMOTABLE, Condition.UNINFORMED, Condition.UNCONFIRMED, Condition.OVERTAKEN)
     return ballot if ballot and not notes.past.outside and condition(me, known, notes, copy) in sound else ""
 
 
@@ -341,7 +357,7 @@ def promote(
     """Return the steps of a promotion; none if this copy is not entitled, or has not replayed what it has confirmed."""
     last = known.record
     complete = last and condition(me, known, notes, copy) in PROMOTABLE and is_elected(me, last, copy, votes or {})
-    if last and complete and not (chosen and notes.past.outside):
+    if last and complete and not is_overtaken(known, notes.past, copy) and not (chosen and notes.past.outside):
         era, serial = last.era, last.serial + 1
     elif chosen and condition(me, known, notes, copy, chosen=True) is Condition.ENTITLED:
         era, serial = next_era(last, now_s), 1
@@ -453,7 +469,7 @@ def repair(me: str, known: Knowledge, notes: Notes, copy: Copy) -> Repair | None
         return Repair.COPY
     if source is None or copy.position is None or me == record.primary:
         return None
-    if _has_diverged(copy.position, copy.began, source):
+    if has_diverged(copy.position, copy.began, source):
         return Repair.REWIND if is_superseded(record, notes, copy) and copy.rewinds < MAX_REWINDS else Repair.COPY
     if copy.spoilt or _has_outrun(notes, copy, source):
         return Repair.COPY
@@ -470,11 +486,13 @@ def is_superseded(record: ReplicationRecord, notes: Notes, copy: Copy) -> bool:
     """Return whether a copy may be rewound, or deleted after its replacement. Any other is kept, and a person is told.
 
     That needs proof that the primary has each of its commits, or that no client was told of the others. A comparison
-    proves it only within one history, and only if the log of the copy has all that was done to it.
+    proves it only within one history, and only if the log of the copy has all that was done to it. A primary from an
+    unchecked promotion may come from a snapshot, so what it lacks may have been acknowledged.
     """
     comparable = notes.era == record.era and copy.database in ("", record.database)
     logged = not (notes.past.outside or notes.past.doubtful or copy.spoilt)
-    return comparable and logged and copy.surplus in (Surplus.NONE, Surplus.UNACKNOWLEDGED)
+    untold = copy.surplus is Surplus.UNACKNOWLEDGED and not notes.past.passed_over
+    return comparable and logged and (copy.surplus is Surplus.NONE or untold)
 
 
 def _has_outrun(notes: Notes, copy: Copy, source: Source) -> bool:
@@ -484,7 +502,7 @@ def _has_outrun(notes: Notes, copy: Copy, source: Source) -> bool:
     return copy.position.timeline == source.position.timeline and copy.position.lsn > source.resumed + CHECKPOINT_BYTES
 
 
-def _has_diverged(position: Position, began: int | None, source: Source) -> bool:
+def has_diverged(position: Position, began: int | None, source: Source) -> bool:
     """Return whether a copy has replayed something that is not in the primary's history."""
     before = None
     for timeline, end in (*source.forks, (source.position.timeline, position.lsn)):

@@ -6,6 +6,7 @@
 The keeper is real, with its loop and its pauses. Each has a thread, but only one thread runs at a time, and time passes
 only while all keepers wait. The policy promotes any node with a score, as constraints could. Clients write in bursts,
 so faults strike both busy and idle servers. In the histories from `SLEEPY` on, they strike when all keepers rest.
+Those from `SET_BACK` on have one fault: three nodes lose their power, and a standby returns from a snapshot.
 """
 
 import json
@@ -30,9 +31,11 @@ from agents.common.ipc.errors import ApiError
 from agents.databases.postgresql import instance, lookout, write_probe
 from agents.databases.postgresql.keeper import Keeper
 from agents.databases.postgresql.parameters import Parameters
-from agents.keeper import database_keeper
+from agents.keeper import database_keeper, facts
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Cluster
+from agents.keeper.comparison import PATIENCE_S
+from agents.keeper.files import Notebook
 from agents.keeper.loop import CALM_S
 from agents.keeper.rest import POLL_S
 from agents.keeper.rules import NEVER
@@ -41,6 +44,9 @@ from agents.sdk import State
 STEP_S, DEADTIME_S, MONITOR_S = 1 / 16, 1.0, 1.0
 FAULTS_S, HEALING_S, ACTION_S = 60, 90, 60
 SLEEPY, SLEEPY_FAULTS_S = 10_000, 200
+SET_BACK = 20_000
+RETURNS = ("together", "a little later", "never promoted", "too late")
+"""How the standby with the rows returns after the one from the snapshot. The seeds take turns."""
 RESTING_S = 20
 """The time within which the keepers of a whole site rest, if no client writes."""
 WHOLE_S = 2
@@ -235,10 +241,12 @@ class Node:
 class World(keeper_cluster.Cluster):
     """`acknowledged`: the writes of which a client was told, each with its node."""
 
+    sites = SITES
+
     def __init__(self, seed, home):
         super().__init__(seed, home, "db")
         (home / "resolved.json").write_text(json.dumps({"nodes": []}))
-        size, parameters = SITES[seed % len(SITES)]
+        size, parameters = self.sites[seed % len(self.sites)]
         self.tell(f"{size} nodes with {parameters}")
         self.is_async = parameters["replication"] == "async"
         self.nodes = {name: Node(self, name, parameters) for name in NAMES[:size]}
@@ -442,9 +450,12 @@ class World(keeper_cluster.Cluster):
         if self.may_act and self.promoted and (self.wants_move or not self.is_quorate):
             self.wants_move = False
             self.demote(self.promoted)
-        able = [each for each in self.members if each.life and each.attributes.get("master-db", "") not in ("", NEVER)]
+        able = [each for each in self.members if self.may_promote(each)]
         if able and not self.promoted and self.is_quorate and self.may_act:
             self.promote(self.random.choice(able))
+
+    def may_promote(self, node):
+        return node.life and node.attributes.get("master-db", "") not in ("", NEVER)
 
     def demote(self, node):
         if node is self.promoted:
@@ -475,6 +486,9 @@ class World(keeper_cluster.Cluster):
                 self.watch_blocking(node)
                 self.require(node is self.promoted, "one primary", f"{node.name} takes writes without the cluster")
                 self.require(record and record.primary == node.name, "record", f"{node.name} under {self.stored!r}")
+        self.watch_writes(record)
+
+    def watch_writes(self, record):
         if record and not self.is_async:
             lacking = {name: self.acknowledged.keys() - self.nodes[name].machine.writes for name in record.entitled}
             is_safe = not lacking[record.primary] and sum(map(bool, lacking.values())) <= record.slack
@@ -538,10 +552,72 @@ class World(keeper_cluster.Cluster):
             life.step()
 
 
+class SnapshotWorld(World):
+    """The snapshot is younger than the floor, so only a comparison finds it. `held`: nodes without a keeper yet."""
+
+    sites = (SITES[1], SITES[6], SITES[4])
+
+    def __init__(self, seed, home):
+        super().__init__(seed, home)
+        self.returns, self.held, self.banned, self.has_all = RETURNS[seed % len(RETURNS)], set(), None, True
+
+    def step_node(self, node):
+        if node not in self.held:
+            super().step_node(node)
+
+    def may_promote(self, node):
+        return node is not self.banned and super().may_promote(node)
+
+    def watch_writes(self, record):
+        for machine in (each.machine for each in self.nodes.values() if each.machine.is_writable and self.has_all):
+            lacking = self.acknowledged.keys() - machine.writes
+            self.require(not lacking, "acknowledged writes", f"{machine.name} serves without {sorted(lacking)}")
+
+    def judge_deletion(self, machine, source):
+        lost = (self.acknowledged.keys() & machine.writes) - source.writes
+        self.require(not lost, "nothing deleted", f"{machine.name} deletes {sorted(lost)}")
+
+    def set_back(self, node):
+        """Have a row acknowledged after a snapshot of a node. Cut all power, and put the snapshot back."""
+        floor = None
+        while floor != self.floors():
+            floor, put_back = self.floors(), node.machine.snapshot()
+            self.last_write = None
+            self.require(self.run_until(self.is_served, HEALING_S), "healing", self.stored)
+        for each in self.nodes.values():
+            self.cut_power(each)
+        self.tell(f"FAULT snapshot: {node.name}; the other standby returns {self.returns}")
+        put_back()
+
+    def floors(self):
+        return [Notebook(each.given.notes_dir).notes.floor for each in self.nodes.values()]
+
+    def run(self):
+        self.heal()
+        self.run_until(lambda: False, self.random.uniform(0, 10))
+        last = self.promoted
+        old, newer = self.random.sample([each for each in self.nodes.values() if each is not last], 2)
+        self.set_back(old)
+        last.due_s = math.inf
+        self.run_until(lambda: newer.is_on, HEALING_S)
+        if self.returns == "never promoted":
+            self.banned = newer
+        elif self.returns != "together":
+            # Its node is online, and a probe has told what its notes say.
+            self.held, self.has_all = {newer}, self.returns != "too late"
+            notes = Notebook(newer.given.notes_dir).notes
+            newer.attributes["db-report"] = facts.text_of(facts.Report(notes.record, notes.floor))
+            self.run_until(lambda: False, self.random.uniform(3, 20) if self.has_all else 2 * PATIENCE_S)
+            self.held = set()
+        self.require(self.run_until(lambda: self.promoted, HEALING_S), "healing", self.stored)
+        last.due_s = self.now_s
+        self.heal()
+
+
 def live(seed):
     """Return the world after a history. Raise Broken, with the story as a note."""
     with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
-        world = World(seed, Path(home))
+        world = (SnapshotWorld if seed >= SET_BACK else World)(seed, Path(home))
         for stand_in in (
             (os, "fsync", lambda _: None),
             (database_keeper, "urgent", nullcontext),

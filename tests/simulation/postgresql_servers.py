@@ -75,6 +75,18 @@ class Machine:
         self.append(*wal)
         self.state, self.checkpoint = state, Position(self.timeline, lsn_at(len(wal) - 1))
 
+    def snapshot(self):
+        """Return a function that sets the data and the keeper's notes back to this moment."""
+        notes = self.given.notes_dir / "notes.json"
+        wal, checkpoint, text = list(self.wal), self.checkpoint, notes.read_text()
+
+        def put_back():
+            self.create(wal, "in archive recovery")
+            self.checkpoint = checkpoint
+            notes.write_text(text)
+
+        return put_back
+
     def append(self, *records):
         for timeline, content in records:
             if not self.wal or timeline != self.timeline:

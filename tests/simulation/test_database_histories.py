@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from database_world import SITES, SLEEPY, live
+from database_world import RETURNS, SET_BACK, SITES, SLEEPY, live
 from keeper_cluster import broken_promise
 from postgresql_servers import Folder, SimulatedAlarms
 
@@ -12,11 +12,16 @@ from agents.databases.postgresql.lookout import PostgresqlLookout
 from agents.databases.postgresql.primary import Primary
 from agents.databases.postgresql.server import Server
 from agents.keeper import rules
+from agents.keeper.comparison import Comparison
 from agents.keeper.facts import Stage
 
 SEEDS = range(4)
 """Two pairs, three nodes, and three nodes whose commits wait for any one standby."""
-MORE_SEEDS = (*range(100, 100 + 20 * len(SITES)), *range(SLEEPY + 100, SLEEPY + 100 + 10 * len(SITES)))
+MORE_SEEDS = (
+    *range(100, 100 + 20 * len(SITES)),
+    *range(SLEEPY + 100, SLEEPY + 100 + 10 * len(SITES)),
+    *range(SET_BACK + 100, SET_BACK + 124),
+)
 
 
 def test_histories_keep_all_promises_and_have_something_to_check():
@@ -29,6 +34,13 @@ def test_resting_keepers_keep_all_promises():
     counts = live(SLEEPY + 3).counts + live(SLEEPY + 4).counts
     assert counts["rest"] >= 10
     assert counts["promotion"] > 2
+
+
+@pytest.mark.parametrize("returns", RETURNS)
+def test_a_standby_from_a_snapshot_costs_no_row(returns):
+    world = live(SET_BACK + len(RETURNS) + RETURNS.index(returns))
+    assert world.is_whole()
+    assert bool(world.counts[Stage.COPYING] > 2) is (returns == "too late"), "only then are data set aside"
 
 
 @pytest.mark.long
@@ -60,6 +72,14 @@ def without_rewinds(real, *given):
     return None if (found := real(*given)) is rules.Repair.REWIND else found
 
 
+def without_mark_of_promotion(real, notes, reports):
+    return real(notes, [each._replace(unchecked=(0, 0)) for each in reports])
+
+
+def never(*_):
+    return False
+
+
 def always(*_):
     return True
 
@@ -76,6 +96,13 @@ PLANTED = {
     "a server is promoted before its record is stored": (0, "record", with_rule("promote", backwards)),
     "the half of a pair stores before the fencing": (14, "record", (rules, "binds", always)),
     "writes that only one copy has are rewound": (12, "nothing deleted", (rules, "is_superseded", always)),
+    "a standby is not compared with the other one": (SET_BACK, "acknowledged writes", (rules, "is_overtaken", never)),
+    "nobody waits for a copy that starts later": (SET_BACK + 1, "acknowledged writes", (Comparison, "_expects", never)),
+    "a copy that comes too late is rewound": (
+        SET_BACK + 7,
+        "nothing deleted",
+        with_rule("learn", without_mark_of_promotion),
+    ),
     "a former primary is never rewound": (0, "healing", with_rule("repair", without_rewinds)),
     "the end of a server wakes no keeper": (16, "notice", (Keeper, "_watched", lambda _: None)),
     "a resting keeper takes no glances": (SLEEPY + 13, "notice", (PostgresqlLookout, "is_unchanged", always)),

@@ -115,6 +115,7 @@ class Condition(StrEnum):
     STRANGER = "stranger"
     RESTORED = "restored"
     OUTRANKED = "outranked"
+    OVERTAKEN = "overtaken"
     WITNESS = "witness"
     READER = "reader"
 
@@ -125,7 +126,7 @@ MEANINGS: Final = {
     Condition.FAILED: "has a server that has failed",
     Condition.BEHIND: "has not yet caught up with the primary",
     Condition.DISCONNECTED: "is not connected to a primary, and may lack committed rows",
-    Condition.RECOVERING: "has not yet replayed its log",
+    Condition.RECOVERING: "has not yet replayed its log, or waits for the comparison with another copy",
     Condition.OLD: "lacks rows that the database is known to have had",
     Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
     Condition.UNCONFIRMED: "may lack committed rows that only absent copies have",
@@ -138,6 +139,7 @@ MEANINGS: Final = {
     Condition.STRANGER: "was writable without the cluster, so its data may differ",
     Condition.RESTORED: "has a restored backup, and waits for a take-over or a primary",
     Condition.OUTRANKED: "leaves the promotion to a copy that was restored, or that has served by hand",
+    Condition.OVERTAKEN: "has less than another copy that runs, and leaves the promotion to it",
     Condition.WITNESS: "has every committed row, but is never promoted",
     Condition.READER: "follows the primary for reading, and is never promoted",
 }

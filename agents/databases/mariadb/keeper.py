@@ -296,6 +296,8 @@ class Keeper(DatabaseKeeper):
         if instance.is_promoted and not instance.failure and not self._objection(view, known, chosen):
             return
         condition = Condition.FAILED if instance.is_promoted else self._condition(view, known)
+        if condition is Condition.OVERTAKEN:
+            raise NotNow(f"it {MEANINGS[condition]}")
         if rules.score(self._me, known, condition) == NEVER and condition is not Condition.RECOVERING:
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         if seen is None:
@@ -314,10 +316,10 @@ class Keeper(DatabaseKeeper):
                 raise NotNow(f"it has not applied all that it has received. {standby.problem}".strip())
             raise (Outpaced if self._is_outpaced(view, known) else Replaying)(standby.progress)
         votes = None
-        if known.record and not chosen and not rules.is_covered(known.record, {self._me}):
+        if not chosen and rules.needs_votes(self._me, known, self._folder.notes.past, instance.copy):
             self._own_ballot = election.ballot
             self._publish(view, known)
-            votes = election.win(view, known.record, instance.copy)
+            votes = election.win(view, known, instance.copy)
         mode, notes, now_s = Mode(self._given.replication), self._folder.notes, int(self._clock.epoch_s())
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
         if not steps:

@@ -17,7 +17,7 @@ from agents.databases.postgresql.replay import Replay, Rereading
 from agents.databases.postgresql.server import Seen, Server
 from agents.databases.postgresql.settings import LIST, list_text, slot_of
 from agents.keeper import rules, set_aside
-from agents.keeper.facts import Copy, Hold, Past, Position, Stage
+from agents.keeper.facts import Copy, Hold, Past, Position, Source, Stage, Surplus
 from agents.keeper.rules import NOBODY, Knowledge, Repair
 from agents.sdk import AgentFailure, State
 
@@ -253,7 +253,7 @@ class Instance:
         if repair is None and self._me in known.source.slots:
             self._stream(record, addresses[record.primary])
         elif repair and saved and rules.may_repair(self._me, known) and self.repairs.may_begin:
-            self._repair(repair, record, addresses[record.primary])
+            self._repair(repair, record, known.source, addresses[record.primary])
 
     def _is_given_target(self) -> bool:
         """Return whether a standby has got a target. That of a copy which has been a primary is a leftover."""
@@ -373,17 +373,22 @@ class Instance:
             self.repairs.tidy()
         if self._me in record.standbys and self.copy.streaming:
             # It has replayed up to the primary's mark, so the primary has all that it has.
-            past = folder.notes.past._replace(doubtful=False, failed=False, approved=folder.started())
+            past = folder.notes.past._replace(
+                doubtful=False, failed=False, passed_over=False, approved=folder.started()
+            )
             folder.note(folder.notes._replace(era=record.era, past=past))
             self.repairs.tidy()
 
-    def _repair(self, repair: Repair, record: ReplicationRecord, address: str) -> None:
+    def _repair(self, repair: Repair, record: ReplicationRecord, source: Source, address: str) -> None:
         connection = self._server.settings.connection(address)
         repair = repair if self.repairs.may_rewind else Repair.COPY
         if repair is Repair.REWIND:
             self.repairs.rewind(connection)
         else:
-            superseded = rules.is_superseded(record, self._folder.notes, self.copy)
+            copy = self.copy
+            if copy.position and not copy.unreplayed and not rules.has_diverged(copy.position, copy.began, source):
+                copy = copy._replace(surplus=Surplus.NONE)
+            superseded = rules.is_superseded(record, self._folder.notes, copy)
             # A delayed copy exists for the rows that the primary has deleted since.
             cherished = self._me in self._server.given.delays_ms and bool(self.copy.database) and not self.copy.unwanted
             self.repairs.copy(connection, record, superseded=superseded and not cherished)

@@ -352,15 +352,15 @@ class Keeper(DatabaseKeeper):
             self._work(view, known)
             raise NotNow("PostgreSQL is starting")
         if rules.score(self._me, known, condition := self._condition(view, known)) == NEVER:
-            if condition is Condition.RECOVERING and known.patient:
+            if condition in (Condition.RECOVERING, Condition.OVERTAKEN) and known.patient:
                 raise NotNow("it is being compared with the other copies")
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         self._promotion.prepare(chosen=chosen)
         votes = None
-        if known.record and not chosen and not rules.is_covered(known.record, {self._me}):
+        if not chosen and rules.needs_votes(self._me, known, server.folder.notes.past, instance.copy):
             self._own_ballot = election.ballot
             self._publish(view, known)
-            votes = election.win(view, known.record, instance.copy)
+            votes = election.win(view, known, instance.copy)
         mode, notes, now_s = Mode(self._given.replication), server.folder.notes, int(self._clock.epoch_s())
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
         if self._pending:

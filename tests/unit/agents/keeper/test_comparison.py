@@ -28,7 +28,7 @@ class Keeper:
         self.me, self.copy, self.notes, self.comparison = me, copy, notes, Comparison(me)
 
     def hears(self, reports, now_s: float = 0, known: Knowledge = KNOWN) -> Condition:
-        return rules.condition(self.me, self.comparison.add_to(known, reports, now_s), self.notes, self.copy)
+        return rules.condition(self.me, self.comparison.add_to(known, reports, reports, now_s), self.notes, self.copy)
 
 
 def test_a_last_primary_with_less_than_its_standby_is_old_even_when_that_stops():
@@ -64,14 +64,52 @@ def test_the_checkpoint_of_a_shutdown_is_no_difference():
     [
         ("n1", report_of("n2", copy_at(400, rereading=True))),
         ("n2", report_of("n1", Copy("db"))),
-        ("n2", report_of("n1", copy_at(600))),
+        ("n2", {"n1": Report(PAIR)}),
+        ("n1", {}),
         ("n2", report_of("n1", copy_at(500), report=RUNNING._replace(unready=True))),
     ],
-    ids=["the standby replays", "the primary starts", "the primary has more", "the primary still compares"],
+    ids=[
+        "the standby replays",
+        "the primary starts",
+        "its keeper has yet to start",
+        "the standby boots",
+        "the primary still compares",
+    ],
 )
 def test_a_copy_waits_for_the_other_one_but_not_for_ever(me, other):
     keeper = Keeper(me, copy_at(500))
     assert [keeper.hears(other, now_s) for now_s in (0, PATIENCE_S)] == [Condition.RECOVERING, Condition.ENTITLED]
+
+
+def test_a_standby_does_not_wait_for_an_absent_primary():
+    assert Keeper("n2", copy_at(500)).hears({}) is Condition.ENTITLED
+
+
+@pytest.mark.parametrize("ahead", ["n1", "n3"])
+def test_a_standby_with_less_leaves_the_promotion_to_the_other_copy_and_then_has_to_fetch_the_rest(ahead):
+    trio = PAIR._replace(standbys=("n2", "n3"))
+    reports = {ahead: Report(trio, running=True, reached=Position(1, 600))}
+    n2, known = Keeper("n2", copy_at(500)), KNOWN._replace(record=trio)
+    assert [n2.hears(reports, now_s, known) for now_s in (0, PATIENCE_S)] == ["overtaken", "entitled"]
+    known = n2.comparison.add_to(known, reports, reports, PATIENCE_S)
+    assert rules.needs_votes("n2", known, Past(), n2.copy)
+    for lsn, is_promoted in ((500, False), (600, True)):
+        steps = rules.promote("n2", known, NOTES, copy_at(lsn), rules.Mode.SYNC, chosen=False, now_s=0)
+        assert bool(steps) is is_promoted
+
+
+def test_only_a_promotion_that_was_compared_with_all_copies_is_checked():
+    own = report_of("n2", copy_at(500))
+    both = own | report_of("n1", copy_at(500))
+    assert [Comparison("n2").add_to(KNOWN, each, each, 0).uncompared for each in (own, both)] == [True, False]
+
+
+def test_after_an_unchecked_promotion_a_copy_keeps_what_the_primary_lacks():
+    heard = facts.parse_report(facts.text_of(RUNNING._replace(unchecked=(7, 3))))
+    notes = facts.parse_notes(facts.text_of(rules.learn(NOTES, [heard])))
+    assert notes.unchecked == (7, 3) and not rules.is_superseded(PAIR, notes, copy_at(500))
+    assert rules.is_superseded(PAIR, notes, copy_at(500, surplus=facts.Surplus.NONE))
+    assert rules.is_superseded(PAIR, rules.learn(notes._replace(past=Past()), [heard]), copy_at(500))
 
 
 def test_a_standby_that_has_seen_its_primary_serve_takes_over_at_once():
@@ -89,6 +127,8 @@ def test_a_copy_with_wal_of_its_own_tells_no_position(notes):
     assert report_of("n2", copy_at(900), notes)["n2"].reached == NOWHERE
 
 
-def test_neither_a_report_without_a_position_nor_another_record_holds_the_primary_up():
+def test_neither_a_report_without_a_position_nor_another_record_makes_the_primary_old():
     earlier = report_of("n2", copy_at(900), report=RUNNING._replace(record=PAIR._replace(serial=2)))
-    assert [Keeper("n1", copy_at(500)).hears(each) for each in ({"n2": RUNNING}, earlier)] == ["entitled"] * 2
+    assert Keeper("n1", copy_at(500)).hears({"n2": RUNNING}) is Condition.ENTITLED
+    n1 = Keeper("n1", copy_at(500))
+    assert [n1.hears(earlier, now_s) for now_s in (0, PATIENCE_S)] == [Condition.RECOVERING, Condition.ENTITLED]
