@@ -16,6 +16,7 @@ class ReplicaStatus(NamedTuple):
     `lowers`: the files lower a limit that standbys compare. `applied`: the `checksum` of the parameter `settings` that
     the other fields have taken into account. `writing_s`: the age of a primary's oldest open write. `writer`: its kind
     and its session, without any data. `encrypted`: of a standby's connection to its primary; None if that is unknown.
+    `unlogged`: a primary has rows in unlogged tables.
     """
 
     timeline: int = 0
@@ -30,6 +31,7 @@ class ReplicaStatus(NamedTuple):
     writing_s: int = 0
     writer: str = ""
     encrypted: bool | None = None
+    unlogged: bool = False
 
     def text(self) -> str:
         return json.dumps(self._asdict(), separators=(",", ":"))
@@ -57,6 +59,7 @@ def parse(text: str) -> ReplicaStatus | None:
             int(each.get("writing_s", 0)),
             str(each.get("writer", "")),
             None if each.get("encrypted") is None else bool(each["encrypted"]),
+            bool(each.get("unlogged")),
         )
     except AttributeError, KeyError, TypeError, ValueError:
         return None

@@ -29,6 +29,7 @@ from agents.databases.postgresql.parameters import Parameters
 from agents.databases.postgresql.primary import REPORT_S, Primary, keep_delayed_slots
 from agents.databases.postgresql.promotion import Promotion
 from agents.databases.postgresql.server import Server
+from agents.databases.postgresql.unlogged import UnloggedTables
 from agents.databases.postgresql.wire import Connection
 from agents.databases.postgresql.write_probe import WriteProbe
 from agents.keeper import rules
@@ -66,6 +67,7 @@ class Keeper(DatabaseKeeper):
         self._sight = "", 0.0
         self._primary: Primary | None = None
         self._writes = WriteProbe(server)
+        self._unlogged = UnloggedTables(server.folder.path)
 
     # --- a round
 
@@ -227,6 +229,7 @@ class Keeper(DatabaseKeeper):
             writing_s=self._writes.writing_s,
             writer=self._writes.writer,
             encrypted=self._primary.encrypted if self._primary else None,
+            unlogged=self._primary is not None and self._unlogged.have_rows(),
         )
 
     def _show(self, known: Knowledge | None = None, condition: Condition = Condition.FAILED) -> None:
