@@ -78,7 +78,8 @@ class Settings:
         for path in map(os.path.normpath, paths):
             if not _OF_THE_NODE.fullmatch(path):
                 self._add(path, 0)
-                if not os.path.lexists(path) and not path.startswith(tuple(f"{each}/" for each in self.folders)):
+                is_missing = not os.path.lexists(path) or _has_only_own_files(path)
+                if is_missing and not path.startswith(tuple(f"{each}/" for each in self.folders)):
                     self.folders.append(path)
         return self
 
@@ -121,7 +122,7 @@ class Settings:
         if path in self._read or depth > MAX_DEPTH:
             return
         self._read.add(path)
-        if not os.path.isdir(path):
+        if not os.path.isdir(path) or _has_only_own_files(path):
             self.gateways |= addresses_in(text := self._file(path))
             if lines := in_order(path, text):
                 self.unordered[path] = digest_of(lines.encode(errors="surrogateescape"))
@@ -176,6 +177,15 @@ def _names(folder: str) -> Iterator[str]:
         yield from sorted(each for each in os.listdir(folder) if not _UNUSED.search(each))
     except OSError:
         return
+
+
+def _has_only_own_files(path: str) -> bool:
+    """Return whether a folder exists only for Vigil's files, such as the guard of a unit. It counts as missing."""
+    try:
+        names = os.listdir(path)
+    except OSError, ValueError:
+        return False
+    return bool(names) and all(re.search(OWN_COPY, each) for each in names)
 
 
 def _content(path: str) -> bytes | None:

@@ -62,6 +62,10 @@ install/pacemaker/stage %{buildroot} /usr/libexec/pacemaker
 [ "$1" != 0 ] || %{scripts}/before-removal || exit
 rm -f /usr/lib/vigil/lib/python3*/site-packages/agents/common/process/__pycache__/*.methods
 
+%postun
+# After a downgrade to 0.6.0, nothing would ever remove the guards of protected units.
+[ "$1" = 0 ] || grep -qs zzz-guard %{scripts}/before-removal || rm -f /etc/systemd/system/*.d/zzz-guard.from-vigil.conf
+
 %posttrans
 # Only now are the files of the earlier version gone. Those of `crm cluster install` are the package's.
 rm -f /usr/share/vigil/installed*

@@ -83,7 +83,7 @@ class ShutdownOrder:
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._environment = environment
-        self._missing = list(KINDS) if _runs_as_unit() else []
+        self._missing = list(KINDS) if runs_as_unit() else []
         self._busy = asyncio.Lock()
 
     async def prepare(self, operation: Operation) -> None:
@@ -111,7 +111,8 @@ class ShutdownOrder:
             raise OSError(ended.stderr.decode(errors="replace").strip() or "systemctl does not answer")
 
 
-def _runs_as_unit() -> bool:
+def runs_as_unit() -> bool:
+    """Return whether this process belongs to the unit of a daemon."""
     try:
         groups = Path("/proc/self/cgroup").read_text(encoding="utf-8")
     except OSError:

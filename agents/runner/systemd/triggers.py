@@ -14,7 +14,8 @@ The same holds for a target. Its stop leaves the units running that it has pulle
 (systemd.target(5), systemd.unit(5)). So those that nothing else pulls in are stopped as well (`STOP_MEMBERS`).
 
 A monitor changes nothing, so a trigger that systemd starts at boot can still start the unit before the cluster has ever
-stopped it on this node. The administrator has to disable it, like the unit itself. `self_starting` finds such units.
+stopped it on this node. A protected unit has a guard against that (`agents.runner.systemd.guard`). For any other, the
+administrator has to disable the trigger, like the unit itself. `self_starting` finds such units.
 """
 
 import asyncio

@@ -35,7 +35,8 @@ counts would miss the failure. It must not stop the unit at a shutdown before th
 sixth start within ten seconds (systemd.unit(5), StartLimitBurst=), because the cluster has its own limit. It must not
 reboot the machine when the unit fails (`FailureAction=`), because other resources run there. A drop-in (`DROP_IN`)
 ensures all four. It is removed before the unit is stopped: otherwise the stop would wait for the end of vigild, which
-waits for the stop. Another drop-in can outrank it, so each monitor reads the settings back.
+waits for the stop. Another drop-in can outrank it, so each monitor reads the settings back. The file also lets a
+protected unit pass its guard (`agents.runner.systemd.guard`).
 
 Each change of the drop-in needs a `daemon-reload`, which takes longer than the rest of a recovery. So the stop of a
 service that a monitor has found dead only confirms that, and leaves the drop-in for `RECOVERY_S`.
@@ -482,6 +483,16 @@ def _rename_old_drop_in(unit: str) -> bool:
 def is_started(unit: str) -> bool:
     """Return whether the cluster has started or adopted a unit, and has not stopped it since."""
     return _drop_in(unit) not in ("", _KEPT_OFF)
+
+
+def forget_start(unit: str) -> bool:
+    """Remove the drop-in of a start from a unit that somebody else has stopped. Return whether it had one."""
+    if not is_started(unit):
+        return False
+    for name in DROP_INS:
+        with suppress(OSError):
+            (BOOTED / f"{unit}.d" / name).unlink()
+    return True
 
 
 def overridden(unit: str, properties: Mapping[str, str]) -> list[str]:

@@ -12,6 +12,7 @@ from agents.network.cloud import inspection as cloud
 from agents.runner import core, unit_properties
 from agents.runner.host import StepError, has_systemd, run
 from agents.runner.paths import AgentPaths
+from agents.runner.systemd.guard import Guards
 from agents.runner.systemd.triggers import WANTS, aliases
 from agents.runner.systemd.units import BOOTED, DROP_INS, SystemdConvention
 from agents.services.units import containers, cron_jobs, inspection
@@ -60,6 +61,7 @@ def take_cron(order: Order) -> None:
 def give(order: Order) -> None:
     if not has_systemd():
         return
+    Guards().release(order.units)
     for name in order.units:
         for file in (*DROP_INS, WANTS):
             (BOOTED / f"{name}.d" / file).unlink(missing_ok=True)

@@ -21,6 +21,7 @@ from agents.common.foreign_text import command_line
 from agents.common.linux import presence
 from agents.common.process import programs
 from agents.runner.host import StepError, has_systemd, run
+from agents.runner.systemd import guard
 from agents.runner.systemd import parts as unit_parts
 from agents.runner.systemd import triggers as enabling
 from agents.runner.systemd.parts import commands, is_interpreter
@@ -65,7 +66,8 @@ def with_family(name: str) -> tuple[Unit, list[Properties]]:
     if (state := unit.get("LoadState")) != "loaded":
         return Unit(name, running=is_running(unit), obstacles=[_not_loaded(name, state)]), []
     triggers = {each: show(each) for each in unit.get("TriggeredBy", "").split()}
-    drop_ins = [each for each in unit.get("DropInPaths", "").split() if Path(each).name not in (*DROP_INS, WANTS)]
+    of_cluster = (*DROP_INS, WANTS, guard.START)
+    drop_ins = [each for each in unit.get("DropInPaths", "").split() if Path(each).name not in of_cluster]
     start_s, stop_s = limits_s(unit)
     shown = unit_parts.gathered(name, unit, show)
     parts, bound = unit_parts.serving(name, shown), unit_parts.stopped_with(name, shown)

@@ -1,7 +1,6 @@
 """Runs one step: `python -m agents.storage.drbd STEP`. Job and result are JSON on the standard streams."""
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import Any, Final
 from agents.checks.step_program import serve
 from agents.common.linux import durable, presence
 from agents.runner.host import StepError, run
+from agents.runner.systemd import guard
 from agents.storage.drbd import (
     arrival,
     content,
@@ -32,7 +32,7 @@ def _guard(order: Order) -> None:
     record, text = records.need(order.name), settings.guard(order.folders)
     records.save(replace(record, units=sorted({*record.units, *order.units}), guarded=True))
     for unit in order.units:
-        durable.write(records.guard_file(unit), text)
+        guard.Guards(records.SYSTEMD).write(unit, text, guard.DATA)
     if not order.units or order.is_for_compose:
         durable.write(records.boot_file(order.name), settings.absence(order.folders))
     run("systemctl", "daemon-reload")
@@ -42,10 +42,8 @@ def _unguard(order: Order) -> None:
     record = records.find(order.name)
     units = {*order.units, *(record.units if record else ())}  # The guard outlasts the record of a replaced disk.
     files = [each for each in map(records.guard_file, units) if presence.exists(each)]
-    for file in map(records.guard_file, units):  # A power cut may have left only its folder.
-        durable.delete(file)
-        with suppress(OSError):
-            file.parent.rmdir()
+    for unit in units:  # A power cut may have left only its folder.
+        guard.Guards(records.SYSTEMD).remove(unit, guard.DATA)
     durable.delete(records.boot_file(order.name))
     if files or (record and record.units):
         run("systemctl", "daemon-reload")

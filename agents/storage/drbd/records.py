@@ -9,6 +9,7 @@ from pathlib import Path
 from agents.common.formats.step_values import known
 from agents.common.linux import durable, presence
 from agents.runner.host import StepError
+from agents.runner.systemd import guard
 from agents.storage.drbd import facts
 from agents.storage.drbd.facts import Volume
 
@@ -110,7 +111,7 @@ def resource_file(volume: Volume) -> Path:
 
 
 def guard_file(unit: str) -> Path:
-    return SYSTEMD / f"{unit}.d" / "vigil-data.conf"
+    return guard.Guards(SYSTEMD).locate(unit, guard.DATA)
 
 
 def boot_file(name: str) -> Path:

@@ -117,10 +117,7 @@ def boot_unit(volume: Volume) -> str:
 
 
 def guard(folders: Sequence[str]) -> str:
-    """Return the drop-in that lets a unit start only on the volume.
-
-    An unmet condition skips a start without an error (systemd.unit(5)), so the upgrade of a package goes on.
-    """
+    """Return the drop-in that lets a unit start only on the volume (`agents.runner.systemd.guard`)."""
     return HEAD + "[Unit]\n" + "".join(f"ConditionPathIsMountPoint={each.replace('%', '%%')}\n" for each in folders)
 
 

@@ -92,7 +92,9 @@ class LocalExecutor:
         self.runner = runner
         self.listeners: list[Callable[[Operation, OperationResult], None]] = []
         """Callbacks that get every operation and its result, with the agent's output."""
-        self.guard: Guard | None = None
+        self.guards: list[Guard] = []
+        self.reconfigured: list[Callable[[], None]] = []
+        """Callbacks for each new configuration."""
         self.preparations: list[Callable[[Operation], Awaitable[None]]] = []
         """Callbacks for which each start waits. They cannot refuse it."""
         self._host = host
@@ -125,6 +127,8 @@ class LocalExecutor:
         """Read the metadata of new agents, and find resources that were removed from the configuration."""
         self._learning.on_configuration(inventory)
         self._configured = inventory.histories
+        for callback in self.reconfigured:
+            callback()
         self._perform(self.core.find_removed(self._configured, now_ms(), epoch_s()))
 
     def order(self, order: messages.Order) -> None:
@@ -242,14 +246,14 @@ class LocalExecutor:
             elif await self._lacks_storage(operation):
                 reason = "this node is cut off from its storage, and has to be unfenced first"
                 result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, reason)
-            elif self.guard is not None and (refusal := await self.guard.before(operation)):
+            elif refusal := await self._ask_guards(operation):
                 result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, clean_reason(refusal))
             else:
                 await self._prepare_start(operation)
                 result = await (self._upkeep.run if self._upkeep else self._prepared)(operation)
                 result = self._with_advice(operation, result)
-                if self.guard is not None:
-                    await self.guard.after(operation, result.ok)
+                for guard in self.guards:
+                    await guard.after(operation, result.ok)
         except Exception as error:  # It must not end the crm, and with it all other resources.
             _log.exception("internal error in %s of %s", operation.action, operation.resource)
             result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")
@@ -265,6 +269,12 @@ class LocalExecutor:
         """Let a result last beyond its interval only while a change would be told."""
         is_watched = self._exits.has_process(resource) and self._inputs.has_files(resource)
         return replace(result, lasts_ms=0) if result.lasts_ms and not is_watched else result
+
+    async def _ask_guards(self, operation: Operation) -> str:
+        for guard in self.guards:
+            if refusal := await guard.before(operation):
+                return refusal
+        return ""
 
     async def _prepare_start(self, operation: Operation) -> None:
         for prepare in self.preparations if operation.action == "start" else ():

@@ -31,6 +31,7 @@ from crm.daemon.observers.node_health import NodeHealth
 from crm.daemon.observers.node_tests import NodeTests
 from crm.daemon.observers.package_waits import PackageWaits
 from crm.daemon.observers.timer_runs import TimerRuns
+from crm.daemon.observers.unit_guards import UnitGuards
 from crm.daemon.observers.volume_guard import VolumeGuard
 from crm.daemon.observers.window_checks import WindowChecks
 
@@ -71,7 +72,10 @@ class Observers:
         self._timer_runs = TimerRuns(node)
         node.journal.listeners.append(self._timer_runs.on_record)
         node.executing.preparations.append(self._timer_runs.before_start)
-        self._volumes = node.executing.guard = VolumeGuard(node)
+        self._volumes, self._units = VolumeGuard(node), UnitGuards(node)
+        node.executing.guards += [self._volumes, self._units]
+        node.executing.reconfigured.append(self._units.on_configuration)
+        node.executing.listeners.append(self._units.on_result)
         self._drbd = DrbdWatch(node, self._volumes.on_copy)
         node.journal.listeners.append(self._drbd.on_record)
         node.executing.listeners.append(self._drbd.on_result)
@@ -101,6 +105,7 @@ class Observers:
         await self._timer_runs.close()
         await self._drbd.close()
         await self._volumes.close()
+        await self._units.close()
         await self._health.close()
         await self.alerting.close()
         await self.log.close()

@@ -18,6 +18,7 @@ from typing import Final
 
 from agents.common.process import programs
 from agents.runner.paths import PACEMAKERS_COMMANDS
+from agents.runner.systemd.guard import Guards
 from crm import config as configuration
 from crm.admin.verbs.calling_programs import beginning, is_vigils
 from crm.shell.cluster import service
@@ -100,6 +101,7 @@ def give_back() -> None:
             _systemd("--job-mode=ignore-requirements", "stop", UNIT.name)
             _put_back(UNIT)
         DROP_IN.unlink(missing_ok=True)
+        Guards(UNIT.parent).arrange({})  # They would skip each start by Pacemaker.
         with suppress(OSError):  # It has other files.
             DROP_IN.parent.rmdir()
         _systemd("daemon-reload")

@@ -18,7 +18,7 @@ from crm.admin.editing.grammar.statements import parse
 from crm.admin.editing.grammar.words import quote
 from crm.admin.verbs import generated_settings
 from crm.admin.verbs.lifecycle import resource_in
-from crm.cib import claims, nvpairs
+from crm.cib import claims, nvpairs, protected_units
 from crm.cib.nvpairs import META, PARAMETERS, free_id
 from crm.cib.options import CHECK_TIMEOUTS
 from crm.cib.settings import Reader
@@ -123,8 +123,10 @@ def unit_in(configuration: Configuration, unit: str, element: _Element | None, s
     if element is None:
         element = create(configuration, unit, f"systemd:{id_for(unit)}")
         element.set("type", unit.removesuffix(".service"))
-        # A script that restarts the unit on all nodes starts a second copy. The one that has the clients runs on.
-        nvpairs.put(root, element, META, "multiple-active", "stop_unexpected")
+    if not protected_units.is_protected(settings := Reader(root), element):
+        # A node without a guard yet may start a second copy. The one that has the clients runs on.
+        if settings.own(element, META, "multiple-active").given is None:
+            nvpairs.put(root, element, META, "multiple-active", "stop_unexpected")
         nvpairs.put(root, element, META, CHECK_TIMEOUTS, "true")
     holders = (element, Reader(root).definition(element))
     # A probe waits for the end of a `systemctl restart`.

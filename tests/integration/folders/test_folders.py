@@ -9,6 +9,8 @@ import pytest
 from conftest import make_labs
 from test_protect import Site
 
+from agents.runner.systemd.guard import Guards
+
 pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "systemd", "rsync")]
 ASIDE = "/srv/.vigil-folders/shop-files/aside"
 
@@ -206,6 +208,7 @@ def test_work_by_hand_on_a_node_in_standby_counts(shop: Shop) -> None:
 def test_a_spare_that_has_served_by_hand_goes_on(shop: Shop) -> None:
     _, spare = shop.roles()
     shop.sh(spare, "crm --force -w resource stop shop-folders")
-    shop.sh(spare, "systemctl start shop; touch /srv/shop/served; systemctl stop shop")
+    permit = Guards().permits / "shop.service"
+    shop.sh(spare, f"touch {permit}; systemctl start shop; touch /srv/shop/served; systemctl stop shop")
     shop.sh(spare, "crm --force -w resource start shop-folders", None)
     assert shop.roles()[0] == spare and shop.sh(spare, "ls /srv/shop/served")

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 import pytest
 from conftest import LabCluster, make_labs
 
+from agents.runner.systemd import guard
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.target import read
 from crm.shell.lab import cluster
@@ -13,6 +14,7 @@ from crm.workflows.protect import release
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "systemd")]
 SERVER = "/usr/bin/python3 -m http.server --directory /usr/share/doc"
+WORKER = "[Service]\nExecStart=/bin/sleep 9999\n"
 AT_BOOT = "[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -77,6 +79,102 @@ def test_a_running_unit_goes_to_the_cluster_and_back_without_a_restart(site: Sit
     assert "shop" not in site.sh("n1", "cibadmin -Q")
     assert site.shows("n2", "shop", "MainPID", "UnitFileState", "Restart") == [*pid, "enabled", "always"]
     assert site.shows("n1", "shop", "ActiveEnterTimestampMonotonic", "UnitFileState") == ["0", "disabled"]
+
+
+def assert_skipped(site: Site, node: str, *units: str) -> None:
+    site.sh(node, f"systemctl restart {' '.join(units)}")
+    assert site.shows(node, " ".join(units), "ActiveState") == ["inactive"] * len(units)
+
+
+def assert_restarts(site: Site, node: str, unit: str) -> None:
+    pid = site.shows(node, unit, "MainPID")
+    site.sh(node, f"systemctl restart {unit}")
+    assert site.shows(node, unit, "MainPID") not in (pid, ["0"])
+
+
+def has_guard(site: Site, node: str, unit: str) -> bool:
+    return guard.START in site.sh(node, f"systemctl show -P DropInPaths {unit}")
+
+
+def test_a_restart_on_the_spare_starts_no_second_copy(site: Site) -> None:
+    site.install("worker.service", WORKER)
+    site.install("boss.service", f"[Unit]\nRequires=worker.service\n{WORKER}", "n2")
+    site.sh("n1", "systemctl start worker && crm --force protect worker")
+    pid = site.shows("n1", "worker", "MainPID")
+
+    assert_skipped(site, "n2", "worker")
+    site.sh("n2", "systemctl start boss; systemctl stop boss")
+    assert site.shows("n2", "worker", "ActiveEnterTimestampMonotonic") == ["0"]
+    site.wait(lambda: "vigil-allows-the-start-here" in site.sh("n2", "systemctl status -l worker", None), "no reason")
+    assert site.shows("n1", "worker", "MainPID") == pid
+    assert_restarts(site, "n1", "worker")
+
+    site.sh("n1", "crm unprotect worker")
+    assert not has_guard(site, "n1", "worker") and not has_guard(site, "n2", "worker")
+
+
+@pytest.mark.extended
+def test_the_guard_follows_a_move_by_hand_and_the_configuration(site: Site) -> None:
+    site.install("clerk.service", WORKER)
+    site.sh("n1", "systemctl start clerk && crm --force protect clerk")
+    site.sh("n1", "crm -F -w maintenance on clerk && systemctl stop clerk")
+    assert_restarts(site, "n2", "clerk")
+    site.sh("n1", "crm -F -w maintenance off clerk")
+    assert site.place("clerk.service") == "n2"
+    assert_skipped(site, "n1", "clerk")
+    assert_restarts(site, "n2", "clerk")
+
+    site.sh("n1", "crm -F -w node maintenance n1")
+    assert_skipped(site, "n1", "clerk")
+    site.sh("n1", "crm -F -w node ready n1 && crm -F -w resource stop clerk")
+    assert_skipped(site, "n2", "clerk")
+
+    site.sh("n1", "crm -F -w configure clone clerks clerk")
+    site.wait(lambda: not has_guard(site, "n2", "clerk"), "the clone has a guard")
+    site.sh("n1", "crm -F -w configure delete clerks")
+    site.wait(lambda: has_guard(site, "n2", "clerk"), "the guard does not return")
+    site.sh("n1", "crm -F -w configure delete clerk.service")
+    site.wait(lambda: not has_guard(site, "n2", "clerk"), "the guard stays")
+
+
+@pytest.mark.extended
+def test_the_guard_holds_at_boot_and_for_the_parts_of_a_wrapper(site: Site) -> None:
+    site.install("hand.service", f"[Unit]\nPartOf=crew.target\n{WORKER}")
+    site.install("crew.target", "[Unit]\nWants=hand.service\n[Install]\nWantedBy=lab.target\n")
+    site.sh("n1", "systemctl start crew.target && crm --force protect crew.target")
+    assert_skipped(site, "n2", "crew.target", "hand")
+    assert_restarts(site, "n1", "hand")
+
+    site.sh("n2", "systemctl enable crew.target && sync")
+    site.ask("power-off", node="n2")
+    site.wait_idle("n1")
+    site.ask("power-on", node="n2")
+    site.wait_formed()
+    assert site.shows("n2", "crew.target hand", "ActiveEnterTimestampMonotonic") == ["0", "0"]
+    assert "skipped" in site.sh("n2", "journalctl -b -u hand")
+
+    site.sh("n2", "systemctl disable crew.target && crm -F -w resource move crew n2")
+    assert site.shows("n2", "hand", "ActiveState") == ["active"]
+    assert_skipped(site, "n1", "hand")
+    site.sh("n1", "crm unprotect crew")
+    assert not has_guard(site, "n1", "hand")
+
+
+@pytest.mark.extended
+def test_a_node_that_was_off_loses_its_copy_and_gets_the_guard(site: Site) -> None:
+    site.install("stray.service", f"{WORKER}[Install]\nWantedBy=lab.target\n")
+    site.sh("n1", "systemctl enable stray && sync")
+    site.ask("power-off", node="n1")
+    site.wait_idle("n2")
+    site.sh("n2", "systemctl start stray && crm --force protect stray")
+    pid = site.shows("n2", "stray", "MainPID")
+    site.ask("power-on", node="n1")
+    site.wait_formed()
+    site.wait(lambda: has_guard(site, "n1", "stray") and site.shows("n1", "stray", "MainPID") == ["0"], "it runs on")
+    site.wait_idle("n2")
+    assert site.shows("n2", "stray", "MainPID") == pid
+    assert_skipped(site, "n1", "stray")
+    site.sh("n1", "systemctl disable stray && crm unprotect stray")
 
 
 @pytest.mark.extended
@@ -224,8 +322,7 @@ def test_a_day_of_people_who_use_systemctl(site: Site) -> None:
     site.sh("n1", f"systemctl start job && crm protect job --ip {site.ip(156)} --check '! ls /run/broken'")
     pid = site.shows("n1", "job", "MainPID")
     site.sh("n2", "systemctl restart job")
-    site.wait(lambda: site.shows("n2", "job", "MainPID") == ["0"], "the second copy runs on")
-    site.wait_idle("n1")
+    assert site.shows("n2", "job", "MainPID") == ["0"]
     assert site.shows("n1", "job", "MainPID") == pid
     site.sh("n1", "printf '[Service]\\nExecStart=/bin/sleep 3\\n' > /etc/systemd/system/job.service")
     site.sh("n1", "systemctl daemon-reload && touch /run/broken && systemctl restart job")

@@ -1,0 +1,184 @@
+"""Keeps this node's guards of protected units (`agents.runner.systemd.guard`) as the configuration wants them.
+
+Theory of operation. Each member does that for itself, after each change and each join. So it also covers a node that
+was off or is new, and the services of an earlier release. A configuration that the node has only read from its disk
+changes nothing, because it may be old.
+
+A unit has a permit while any member of its group runs here. Then a socket can start its service, a unit can pull in a
+later one, and a copy that the cluster has found running can be restarted. It also has one while it is unmanaged.
+Permits are files in memory, and change at once. Guards need the disk and a reload, so they follow in the background.
+Only a probe waits for them. So they are in place when the cluster has taken a service over, and delay no failover.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Final
+
+from agents.common.process.daemon_thread import in_loose_thread
+from agents.runner.host import StepError, run
+from agents.runner.systemd import parts
+from agents.runner.systemd.guard import Guards
+from agents.runner.systemd.shutdown_order import runs_as_unit
+from agents.runner.systemd.units import forget_start, unit_name
+from agents.types import OcfCode, Operation, OperationResult, Standard
+from crm.cib import protected_units
+from crm.cib.protected_units import ProtectedUnit
+from crm.cib.settings import Reader
+from crm.daemon.base.clock import epoch_s
+from crm.daemon.base.tasks import Tasks
+from crm.daemon.node.assembly import Node
+
+JOIN_S: Final = 0.5
+"""Pause while this node waits for the cluster's configuration."""
+PROBE_S: Final = 10
+"""A probe waits no longer for the guards."""
+AGAIN_S: Final = 30
+"""Pause after an error."""
+SYSTEMCTL_S: Final = 60
+
+_log = logging.getLogger("vigil.executor")
+
+
+class UnitGuards:
+    """One member's part. It does nothing outside the unit of a daemon, where the machine may belong to another one."""
+
+    def __init__(self, node: Node) -> None:
+        self._node, self._guards = node, Guards()
+        self._tasks = Tasks(lambda error: _log.error("internal error about guards: %r", error, exc_info=error))
+        self._is_on = node.executing.runner.has_systemd and runs_as_unit()
+        self._units: list[ProtectedUnit] | None = None
+        """None until this node has the cluster's configuration."""
+        self._is_outdated = True
+        self._here: set[str] = set()
+        """The resources that run here, or may."""
+        self._leaving: set[str] = set()
+        """The units that still have a guard, but are no longer protected."""
+        self._parts: dict[str, frozenset[str]] = {}
+        self._is_due = self._needs_reload = False
+        self._working: asyncio.Task[None] | None = None
+
+    def on_configuration(self) -> None:
+        if self._is_on:
+            self._is_outdated = True
+            self._read()
+            self._work_soon()
+
+    async def before(self, operation: Operation) -> str:
+        """Give the permits for a start, and let a probe wait for the guards. Refuse nothing."""
+        if not self._is_on or operation.interval_ms:
+            return ""
+        self._read()
+        if operation.action == "start":
+            self._here.add(operation.resource)
+            self._permit()
+        elif operation.action == "monitor" and (unit := self._find_unit(operation)):
+            is_new = self._parts.pop(unit, None) is None  # A wrapper may have got another part.
+            working = self._work_soon()
+            if is_new:
+                await asyncio.wait([working], timeout=PROBE_S)
+        return ""
+
+    async def after(self, operation: Operation, ok: bool) -> None:
+        """Do nothing. `on_result` also gets the exit code."""
+
+    def on_result(self, operation: Operation, result: OperationResult) -> None:
+        if not self._is_on or operation.interval_ms:
+            return
+        is_absent = operation.action == "monitor" and result.rc == OcfCode.NOT_RUNNING
+        if is_absent or (operation.action == "stop" and result.ok):
+            self._here.discard(operation.resource)
+        elif operation.action == "monitor" and result.ok:
+            self._here.add(operation.resource)
+        # A person has stopped the unit in maintenance. The drop-in of its start would still let it pass the guard.
+        if is_absent and (unit := self._find_unit(operation)) and forget_start(unit):
+            self._needs_reload = True
+            self._work_soon()
+        self._permit()
+
+    async def close(self) -> None:
+        await self._tasks.cancel()
+
+    def _find_unit(self, operation: Operation) -> str:
+        """Return the protected unit of an operation; "" if it has none."""
+        unit = unit_name(operation.agent.type) if operation.agent.standard == Standard.SYSTEMD else ""
+        return unit if unit in self._names else ""
+
+    @property
+    def _names(self) -> set[str]:
+        return {each.name for each in self._units or ()}
+
+    def _read(self) -> None:
+        node = self._node
+        if not (self._is_outdated and node.controller.synced):
+            return
+        if self._units is None:
+            self._here.update(node.executing.core.active_resources())
+        before, self._is_outdated = self._names, False
+        self._units = protected_units.find(Reader.agreed(node.cib.document, epoch_s()), node.settings.node_name)
+        self._leaving = (self._leaving | before) - self._names
+        self._permit()
+
+    def _permit(self) -> None:
+        if self._units is None:
+            return
+        allowed = (each.name for each in self._units if each.is_unmanaged or not self._here.isdisjoint(each.service))
+        try:
+            self._guards.permit({*allowed, *self._leaving})
+        except OSError as error:
+            _log.warning("systemd may skip a start of a protected unit by hand: %s", error)
+
+    def _work_soon(self) -> asyncio.Task[None]:
+        self._is_due = True
+        if self._working is None or self._working.done():
+            self._working = self._tasks.start(self._work())
+        return self._working
+
+    async def _work(self) -> None:
+        while self._is_due:
+            self._read()
+            if self._is_outdated:
+                await asyncio.sleep(JOIN_S)
+                continue
+            self._is_due = False
+            try:
+                await self._arrange()
+            except (OSError, StepError) as error:
+                _log.warning("the guards of protected units are not up to date on this node: %s", error)
+                self._is_due = self._needs_reload = True
+                await asyncio.sleep(AGAIN_S)
+
+    async def _arrange(self) -> None:
+        units, leaving = self._names, set(self._leaving)
+        found = {unit: known for unit, known in self._parts.items() if unit in units}
+        for unit in units - found.keys():
+            found[unit] = await in_loose_thread(partial(find_parts, unit, _show))
+        resources = protected_units.list_all(Reader(self._node.cib.document)) if any(found.values()) else set()
+        has_changed = await in_loose_thread(partial(self._guards.arrange, assign_owners(found, resources)))
+        if has_changed or self._needs_reload:
+            self._needs_reload = False
+            await in_loose_thread(partial(run, "systemctl", "daemon-reload", limit_s=SYSTEMCTL_S))
+        self._parts = found
+        self._leaving -= leaving
+        self._permit()
+
+
+def find_parts(unit: str, show: Callable[[str], parts.Properties]) -> frozenset[str]:
+    """Return the units that run only where a wrapper runs, because the cluster stops them with it."""
+    stopped = parts.stopped_with(unit, parts.gathered(unit, show(unit), show))
+    return frozenset(each for each in stopped if not each.endswith(".target"))
+
+
+def assign_owners(found: Mapping[str, frozenset[str]], resources: set[str]) -> dict[str, set[str]]:
+    """Return the owners of each guard. `found`: the parts of each unit. Parts among `resources` have their own rule."""
+    owners = {unit: {unit} for unit in found}
+    for unit, its_parts in found.items():
+        for part in its_parts - resources:
+            owners.setdefault(part, set()).add(unit)
+    return owners
+
+
+def _show(unit: str) -> parts.Properties:
+    shown = run("systemctl", "show", f"--property={','.join(parts.PROPERTIES)}", "--", unit, limit_s=SYSTEMCTL_S)
+    return parts.all_properties(shown)
