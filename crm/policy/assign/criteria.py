@@ -5,6 +5,7 @@ health last), stickiness. Failures past the threshold and exclusive discovery co
 others. All scores are stored in the resources' tables.
 """
 
+from crm.cib.history import HistoryEntry
 from crm.policy import needs
 from crm.policy.assign.crash_loops import prefer_calm_nodes
 from crm.policy.assign.mirrors import share_bans
@@ -18,6 +19,8 @@ from crm.policy.model import (
     Contribution,
     Discovery,
     Group,
+    Kind,
+    MultipleActive,
     Node,
     Primitive,
     Resource,
@@ -146,11 +149,31 @@ def _add_location(run: Run, rsc: Resource, record: Location, scores: Scores) -> 
 def _stick(run: Run, leaf: Primitive) -> None:
     if (target := run.migrates_to(leaf)) is not None and target in run.tables[leaf.index]:
         run.add(leaf, target, INFINITY, Cause("arrival", leaf.id))
-    if leaf.stickiness < 1 or len(leaf.active_nodes) != 1 or not run.managed[leaf.index]:
+    if not leaf.active_nodes or not run.managed[leaf.index]:
         return
-    node = leaf.active_nodes[0]
-    if run.options.symmetric or node in run.tables[leaf.index]:
-        run.add(leaf, node, leaf.stickiness, Cause("stickiness", leaf.id, "runs there"))
+    if len(leaf.active_nodes) == 1:
+        nodes, score, cause = leaf.active_nodes, leaf.stickiness, "stickiness"
+    else:  # Without stickiness, a single copy would stay at equal scores, too.
+        nodes, score, cause = _find_expected(leaf), max(leaf.stickiness, 1), "expected-copy"
+    if score > 0 and len(nodes) == 1 and (run.options.symmetric or nodes[0] in run.tables[leaf.index]):
+        run.add(leaf, nodes[0], score, Cause(cause, leaf.id, "runs there"))
+
+
+def _find_expected(leaf: Primitive) -> list[Node]:
+    """Return the nodes whose copy `stop_unexpected` should keep: the cluster has started it, or monitors it."""
+    if leaf.multiple_active is not MultipleActive.STOP_UNEXPECTED or leaf.outermost.kind >= Kind.CLONE:
+        return []
+    return [node for node in leaf.active_nodes if node in leaf.history and _is_expected(leaf.history[node].entries)]
+
+
+def _is_expected(entries: list[HistoryEntry]) -> bool:
+    """Return whether the cluster has run a resource with success since it last probed or stopped it on a node."""
+    for entry in reversed(entries):
+        if entry.is_probe or entry.operation == "stop" or entry.failed:
+            return False
+        if entry.succeeded and entry.operation in ("start", "migrate_from", "monitor"):
+            return True
+    return False
 
 
 def _stick_while_waiting(run: Run, service: Resource) -> None:

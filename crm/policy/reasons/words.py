@@ -154,6 +154,7 @@ def stopped_by_role(state: ClusterState, rsc: Resource, role: str = "its target-
 _EXIT_CODE = re.compile(r"failed with rc (\d+)$")
 _FIXED = {
     "stickiness": "resource-stickiness, because it is on {node} now",
+    "expected-copy": "of its copies, the cluster has started the one on {node}",
     "last-node": "resource-stickiness, because it last ran on {node}",
     "mirror": "its folders {id} cannot run on {node}",
     "crash-loop": "{id} kept failing on {detail}",

@@ -5,6 +5,7 @@ from planned import planned
 from policy_cib import NOW, cib, clone, group, parsed, primitive
 from policy_parts import NO_PROBES, ban, monitored, op, order, runs_monitor, with_ops, with_parameters
 
+from crm.cib import xml
 from crm.cib.digest import operation_digest
 from crm.policy.schedule import schedule
 
@@ -211,6 +212,22 @@ def test_a_resource_active_twice_follows_multiple_active(policy: str, real: list
     constraints = ('<rsc_location id="l" rsc="A" node="n1" score="10"/>',)
     text = cib(resource, constraints=constraints, options=NO_PROBES, active={"n1": ("A",), "n2": ("A",)})
     assert [name for name in planned(text).real if not name.startswith("start") or policy != "stop_unexpected"] == real
+
+
+@pytest.mark.parametrize(("rightful", "stray"), [("n1", "n2"), ("n2", "n1")])
+@pytest.mark.parametrize("stickiness", ["0", "1"])
+@pytest.mark.parametrize("is_adopted", [False, True])
+def test_of_two_copies_the_one_stays_that_the_cluster_has_started_or_monitors(
+    rightful: str, stray: str, stickiness: str, is_adopted: bool
+) -> None:
+    meta = {"multiple-active": "stop_unexpected", "resource-stickiness": stickiness}
+    text = cib(group("g", monitored("A", meta=meta)), options=NO_PROBES, active={"n1": ("A",), "n2": ("A",)})
+    root = parsed(runs_monitor(text, int(rightful[1]), "A") if is_adopted else text)
+    for node in (stray, rightful) if is_adopted else (stray,):
+        for entry in root.iterfind(f"status/node_state[@uname='{node}']//lrm_rsc_op[@operation='start']"):
+            entry.attrib.update({"operation": "monitor", "operation_key": "A_monitor_0"})
+    real = planned(xml.to_bytes(root).decode()).real
+    assert [each for each in real if each.startswith(("start", "stop"))] == [f"stop A on {stray}"]
 
 
 def test_members_after_a_changed_one_restart_and_those_before_it_do_not() -> None:
