@@ -6,21 +6,30 @@ compare with it. A standby follows if it reaches that position. Otherwise its de
 
 Each change of a public attribute makes the cluster decide again, so the delay is rounded up to a few steps. Each
 monitor writes the attributes, because the cluster forgets them when its daemons restart.
+
+The verdict whether a copy is behind also goes into the configuration (`agents.common.formats.copy_verdict`). Only a
+living primary proves that. So a standby stores it if it lacks what the primary has published, and the primary stores it
+for the nodes that are not connected. A standby that has lost its primary stores nothing. Only the standby itself takes
+the verdict back.
 """
 
 import re
 import shutil
 import sys
 import time
+from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.common.formats import replication_lag
+from agents.common.formats import copy_verdict, replication_lag, replication_record
+from agents.common.formats.copy_verdict import Standing, Verdict
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.linux import presence
 from agents.databases import lag_queries
+from agents.databases.former_data import FormerData
 from agents.databases.lag_queries import Answer, Login, NoAnswer
-from agents.sdk import Agent, NotInstalled, State, parameter
+from agents.sdk import Agent, AgentFailure, NotInstalled, State, parameter
 from agents.sdk.agent import cluster_tool
 lazy from agents.databases.setup import redis
 lazy from agents.runner.host import StepError  # Each monitor would have to load them.
@@ -32,6 +41,11 @@ LACKING_S: Final = 60
 GRACE_S: Final = 0.3
 """Time for changes that were on their way when the primary was asked."""
 UNKNOWN: Final = "unknown"
+DISCONNECTED: Final = "disconnected"
+FOLLOWING: Final = ("0", "10")
+"""The delays with which a standby may be promoted."""
+STORE_S: Final = 3
+"""Time for reading or storing a verdict. The next monitor tries again."""
 
 
 class Replication(Agent):
@@ -40,8 +54,10 @@ class Replication(Agent):
     Compares a database with its primary at each monitor, and records the result in the node attribute
     replication-RESOURCE: the delay, rounded up to 0, 10, 60 or 600 seconds or to whole hours; disconnected; behind, if
     it has never caught up; or unknown, if a database cannot be asked. crm status shows it, and commands that could
-    lose data ask first. Use it as a clone on all nodes of the database. If it starts before Redis, it removes the
-    zeros that a power cut can leave at the end of the append-only file.
+    lose data ask first. The cluster does not promote a copy that was behind at its last measurement. The files of a
+    former Redis primary are set aside, unless the next primary has all their data. Use it as a clone on all nodes of
+    the database. If it starts before Redis, it removes the zeros that a power cut can leave at the end of the
+    append-only file.
     """
 
     resource: str = parameter("The id of the database's primitive, without its clone", unique=True)
@@ -56,6 +72,10 @@ class Replication(Agent):
         default="",
     )
     password: str = parameter("The user's password. For Redis without a user: requirepass", default="", private=True)
+    disposable: bool = parameter(
+        "The data are only a cache. A copy that is behind may be promoted, and no former data are set aside",
+        default=False,
+    )
 
     def validate(self) -> None:
         client = lag_queries.client_of(self.service)
@@ -63,52 +83,66 @@ class Replication(Agent):
             raise NotInstalled(f"the program {client} is not installed")
 
     def start(self) -> None:
-        if self.service == "redis":
-            self._repair_log()
         self._state.parent.mkdir(parents=True, exist_ok=True)
+        if self.service == "redis":
+            self._prepare_redis()
         self._state.touch()
 
     def stop(self) -> None:
         self._publish(None, None)
         self._state.unlink(missing_ok=True)
         self.file("reached").unlink(missing_ok=True)
+        self._warn({})
 
     def monitor(self) -> State:
         if not presence.exists(self._state):
             return State.STOPPED
+        others, stamps, own = self._of_others(), self._stamps(), None
         try:
-            self._publish(*self._measure())
+            own = self._ask()
+            goal = _primary_of(own, others)
+            if goal is not None and own.position < goal.position:
+                time.sleep(GRACE_S)
+                own = self._ask()
+            delay, details = self._measure(own, others)
+            self._store(own, delay, others)  # It comes first, so that the status never knows more than the policy.
+            self._publish(delay, details)
         except NoAnswer as error:
             self._publish(UNKNOWN, ReplicationLag(int(time.time()), problem=str(error)))
+        if self.service == "redis":
+            self._keep_former_data(own, others, stamps)
         return State.RUNNING
 
-    def _repair_log(self) -> None:
+    def _prepare_redis(self) -> None:
         """Debian's agent cannot do this, so the wizard starts this resource before Redis."""
         try:
+            if not presence.exists(self.file("folder")) and (place := redis.data_folder()):
+                self.file("folder").write_text(str(place))
             if done := redis.repair_log():
                 self.log(done, "WARNING")
         except (OSError, StepError) as error:
             self.log(f"Redis's append-only file was not checked: {error}", "WARNING")
+        with suppress(OSError):  # Each monitor tries it again, and reports the error.
+            if (former := self._former_data()) and not self._is_running():
+                former.seal()
 
     @property
     def _state(self) -> Path:
         """The file that exists while the resource runs. Instances that an earlier version has started have it, too."""
         return self.file("x").with_name(f"Replication-{re.sub('[:/]', '-', self.instance)}")
 
-    def _measure(self) -> tuple[str | None, ReplicationLag]:
+    # --- the measurement
+
+    def _measure(self, own: Answer, others: Mapping[str, ReplicationLag]) -> tuple[str | None, ReplicationLag]:
         """Return the delay, which a primary does not have, and the details."""
-        others, own = self._of_others(), self._ask()
-        goal = next((each for each in others.values() if each.primary and each.source == own.source), None)
-        if goal is not None and not own.primary and own.position < goal.position:
-            time.sleep(GRACE_S)
-            own = self._ask()
+        goal = _primary_of(own, others)
         found = ReplicationLag(int(time.time()), own.primary, own.source, *own.position)
         if own.primary:
             self._reached(found.at_s)
-            return None, found
+            return None, found._replace(former=own.former, fork=own.fork)
         if not own.source:
-            return "disconnected", found
-        if goal is None or goal.source != own.source:
+            return DISCONNECTED, found
+        if goal is None:
             # Beside a primary with an earlier version of this agent, the standby's own word is all there is.
             if all(each.source == own.source for each in others.values()):
                 return _step(own.applying_s), found
@@ -145,6 +179,85 @@ class Replication(Agent):
         values = re.findall(r'host="([^"]*)" value="([^"]*)"', said)
         return {node: found for node, text in values if node != self.node and (found := replication_lag.parse(text))}
 
+    # --- the verdicts
+
+    def _store(self, own: Answer, delay: str | None, others: Mapping[str, ReplicationLag]) -> None:
+        """Store the verdicts that this measurement changes."""
+        if not (own.primary or any(each.primary for each in others.values())):
+            return
+        holder = replication_record.PROPERTY_SET.format(self.resource)
+        prefix = copy_verdict.PREFIX.format(self.resource)
+        try:
+            query = cluster_tool("cibadmin"), "-Q", "--xpath", f"//cluster_property_set[@id='{holder}']"
+            # The query fails for a set that does not exist.
+            stored = _verdicts_in(self.run(*query, check=False, timeout_s=STORE_S), prefix)
+            if not (own.primary or _primary_of(own, others)) and self.node in stored:
+                return  # That primary may have died since. If it lives, it stores the verdict.
+            wanted = {self.node: Standing.CURRENT if own.primary or delay in FOLLOWING else Standing.BEHIND}
+            if own.primary:
+                wanted |= dict.fromkeys(_disconnected(own, others, stored.keys() - {self.node}), Standing.BEHIND)
+            for node, standing in wanted.items():
+                if node not in stored or stored[node].standing is not standing:
+                    text = Verdict(standing, int(time.time()) if standing is Standing.BEHIND else 0).text()
+                    words = ("--type", "crm_config", "-s", holder, "-n", f"{prefix}{node}", "-v", text)
+                    self.run(cluster_tool("crm_attribute"), *words, timeout_s=STORE_S)
+        except AgentFailure as error:
+            self.log(f"the verdict about the copies was not stored: {error}", "WARNING")
+
+    # --- the data of a former primary
+
+    def _former_data(self) -> FormerData | None:
+        with suppress(FileNotFoundError):
+            return FormerData(Path(self.file("folder").read_text()))
+        return None
+
+    def _stamps(self) -> str:
+        with suppress(OSError):
+            return former.stamps() if (former := self._former_data()) else ""
+        return ""
+
+    def _is_running(self) -> bool:
+        return bool(redis.processes_in(Path(self.file("folder").read_text())))
+
+    def _keep_former_data(self, own: Answer | None, others: Mapping[str, ReplicationLag], stamps: str) -> None:
+        """`own`: None if the server has not answered. `stamps`: those of its files before that question."""
+        warnings = {}
+        try:
+            if own and (place := _folder_of(own.pid)):
+                self.file("folder").write_text(str(place))
+            if (former := self._former_data()) is None:
+                return
+            warnings[replication_record.KEPT] = ", ".join(map(str, former.kept()))
+            if self.disposable:
+                former.release()
+            elif own and own.primary:
+                former.hold(own.source, own.position[1], stamps)
+            elif former.is_held and own and (goal := _primary_of(own, others)):
+                if kept := former.settle(own.former, goal):
+                    self.log(f"the primary may lack data of this node. They are kept in {kept}", "WARNING")
+            elif former.is_held:
+                if own is None and not self._is_running():
+                    former.seal()
+                if any(each.primary for each in others.values()) and (lack := former.lack_of_room()):
+                    warnings[replication_record.DISKS] = f"its data folder: {lack.partition(', which has')[0]}"
+            warnings[replication_record.KEPT] = ", ".join(map(str, former.kept()))
+        except OSError as error:
+            warnings[replication_record.DISKS] = f"the folder for its former data: {error}"
+        self._warn(warnings)
+
+    def _warn(self, warnings: Mapping[str, str]) -> None:
+        """Publish the warnings with a text, and delete those that have ended. Most monitors have neither."""
+        for attribute in (replication_record.KEPT, replication_record.DISKS):
+            mark = self.file(attribute.format("warning"))
+            if text := warnings.get(attribute):
+                mark.touch()
+                self._set(attribute.format(self.resource), text)
+            elif presence.exists(mark):
+                self._set(attribute.format(self.resource), None)
+                mark.unlink()
+
+    # --- attributes
+
     def _publish(self, delay: str | None, details: ReplicationLag | None) -> None:
         self._set(f"{replication_lag.PREFIX}{self.resource}", details.text() if details else None, "--private")
         self._set(f"replication-{self.resource}", delay)
@@ -152,6 +265,36 @@ class Replication(Agent):
     def _set(self, name: str, value: str | None, *options: str) -> None:
         change = ("-D",) if value is None else ("-U", value)
         sys.stdout.write(self.run(cluster_tool("attrd_updater"), "-n", name, *change, *options))
+
+
+def _primary_of(own: Answer, others: Mapping[str, ReplicationLag]) -> ReplicationLag | None:
+    """Return the last measurement of the primary to which a standby is connected."""
+    found = (each for each in others.values() if each.primary and each.source == own.source)
+    return None if own.primary else next(found, None)
+
+
+def _disconnected(own: Answer, others: Mapping[str, ReplicationLag], nodes: set[str]) -> set[str]:
+    """Return those of these nodes that get no changes from this primary."""
+    if own.standbys == 0:
+        return nodes
+    # A measurement may be from before the standby has connected.
+    are_all_there = own.standbys is not None and own.standbys >= len(nodes)
+    return {node for node in nodes if node not in others or not (are_all_there or others[node].source == own.source)}
+
+
+def _verdicts_in(xml: str, prefix: str) -> dict[str, Verdict]:
+    pairs = (dict(re.findall(r'(\w+)="([^"]*)"', each)) for each in re.findall(r"<nvpair [^>]*>", xml))
+    named = (each for each in pairs if each.get("name", "").startswith(prefix))
+    return {each["name"].removeprefix(prefix): copy_verdict.parse(each.get("value", "")) for each in named}
+
+
+def _folder_of(pid: int) -> Path | None:
+    """Return the data folder of a running Redis, which works in it. A server in a container tells another number."""
+    with suppress(OSError):
+        if Path(f"/proc/{pid}/comm").read_text().startswith(("redis", "valkey")):
+            is_ours = Path(f"/proc/{pid}/ns/mnt").readlink() == Path("/proc/self/ns/mnt").readlink()
+            return Path(f"/proc/{pid}/cwd").readlink() if is_ours else None
+    return None
 
 
 def _step(delay_s: int) -> str:

@@ -37,13 +37,18 @@ class Login(NamedTuple):
 class Answer(NamedTuple):
     """State of a database. `source` and `position`: see `ReplicationLag`. A standby without a source is disconnected.
 
-    `applying_s`: the age of the received change that a standby is applying.
+    `applying_s`: the age of the received change that a standby is applying. The rest is known only of Redis.
+    `standbys`: how many are connected to a primary. `former` and `fork`: see `ReplicationLag`. `pid`: the server's.
     """
 
     primary: bool
     source: str = ""
     position: tuple[int, int] = (0, 0)
     applying_s: int = 0
+    standbys: int | None = None
+    former: str = ""
+    fork: int | None = None
+    pid: int = 0
 
 
 def client_of(service: str) -> str:
@@ -64,16 +69,21 @@ def ask(service: str, login: Login) -> Answer:
 
 def _redis(login: Login) -> Answer:
     user = ("--user", login.user) if login.user else ()
-    command = (client_of("redis"), "-s", login.socket or _REDIS_SOCKET, *user, "INFO", "replication")
+    command = (client_of("redis"), "-s", login.socket or _REDIS_SOCKET, *user, "INFO")
     said = _run(command, "REDISCLI_AUTH", login.password)
     info = _fields(said)
     if "role" not in info:  # The client prints an error of the server like an answer, and succeeds.
         raise NoAnswer(_last_line(said))
-    if info["role"] == "master":
-        return Answer(True, info["master_replid"], (0, int(info["master_repl_offset"])))
+    found = Answer(info["role"] == "master", pid=int(info.get("process_id", 0)))
+    if (fork := int(info.get("second_repl_offset", -1))) >= 0:
+        found = found._replace(former=info["master_replid2"], fork=fork)
+    if found.primary:
+        standbys = int(info["connected_slaves"]) if "connected_slaves" in info else None
+        position = 0, int(info["master_repl_offset"])
+        return found._replace(source=info["master_replid"], position=position, standbys=standbys)
     if info["master_link_status"] != "up":
-        return Answer(False)
-    return Answer(False, info["master_replid"], (0, int(info["slave_repl_offset"])))
+        return found
+    return found._replace(source=info["master_replid"], position=(0, int(info["slave_repl_offset"])))
 
 
 def _mysql(client: str, login: Login) -> Answer:

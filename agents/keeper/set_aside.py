@@ -66,9 +66,14 @@ def is_mount_point(place: Path) -> bool:
     return presence.is_dir(place) and not presence.is_symlink(place) and not is_same_mount(place, place.parent)
 
 
+def folder_for(place: Path, name: str, prefix: str = "") -> Path:
+    """Return the path with this name for the data of a place. Inside the place, its name begins with `prefix`."""
+    return place / INSIDE / f"{prefix}{name}" if is_mount_point(place) else Path(f"{place}.{name}")
+
+
 def new_folder(place: Path, name: str, prefix: str = "") -> Path:
-    """Return an unused path for the data of a place. Inside the place, its name begins with `prefix`."""
-    first = place / INSIDE / f"{prefix}{name}" if is_mount_point(place) else Path(f"{place}.{name}")
+    """Return an unused path like that of `folder_for`."""
+    first = folder_for(place, name, prefix)
     found, number = first, 2
     while presence.exists(found):
         found, number = Path(f"{first}-{number}"), number + 1

@@ -61,7 +61,7 @@ class Order:
         return replace(work, questions=() if spare else (cost,), proof=prove)
 
     def restore(self, target: Target, configuration: Configuration) -> Work:
-        data = databases.one(state_in(configuration.base), self.resource)
+        data = databases.restorable(state_in(configuration.base), self.resource)
         name, clone, node = data.name, data.clone.id, databases.check_restore(target, data.name, self.node)
 
         def choose(run: Run) -> None:
@@ -74,17 +74,20 @@ class Order:
 
         def prove(run: Run) -> Report:
             databases.await_restored(run.target, name, node, self.timeout_s, run.tell)
-            return Report((f"{node} is the primary of {name}. The other nodes set their data aside, and copy it",))
+            others = "follow it" if data.is_measured else "set their data aside, and copy it"
+            return Report((f"{node} is the primary of {name}. The other nodes {others}",))
 
         start(configuration.root)
         text = f"Let only {node} become the primary of {name}, whichever node the cluster's plan names."
         choice = Action(text, choose, lambda run: databases.name_restored(run.target, name, None))
         work = _work(data, f"restore {name} {node}", f"asked to restore {name} from the data on {node}", choice)
         cost = f"{name} loses all rows that the data on {node} lack."
+        if lack := data.known_lack(data.state.nodes_by_name[node.lower()]):
+            cost = f"{node} {lack.text}. {name} loses all writes that it lacks."
         return replace(work, questions=(cost,), edit=start, proof=prove)
 
     def cancel(self, target: Target, configuration: Configuration) -> Work:
-        data = databases.one(state_in(configuration.base), self.resource)
+        data = databases.restorable(state_in(configuration.base), self.resource)
         name = data.name
         end = Action(f"End the restore of {name}.", lambda run: databases.name_restored(run.target, name, None), "")
         work = _work(data, f"restore {name} --cancel", f"asked to cancel the restore of {name}", end)

@@ -32,6 +32,9 @@ class ReplicationLag(NamedTuple):
     """The lag of folders without the files that are still open, or that cannot be copied."""
     answer: int | None = None
     """The last `QUESTION` after which the spare has caught up. Only the keepers of folders take questions."""
+    former: str = ""
+    """The stream that a primary of Redis has continued. It has all of that stream before the offset `fork`."""
+    fork: int | None = None
 
     @property
     def position(self) -> tuple[int, int]:
@@ -65,6 +68,8 @@ def parse(text: str) -> ReplicationLag | None:
             int(fields["lag_s"]) if "lag_s" in fields else None,
             int(fields["flow_s"]) if "flow_s" in fields else None,
             int(fields["answer"]) if "answer" in fields else None,
+            fields.get("former", ""),
+            int(fields["fork"]) if "fork" in fields else None,
         )
     except KeyError, ValueError:
         return None

@@ -170,7 +170,11 @@ def _renewal(user: str) -> tuple[str, ...]:
 
 def processes(parameters: Mapping[str, str]) -> list[int]:
     folder = settings(Path(parameters.get("config") or _theirs())).get("dir", "")
-    return Server(("redis-server", "valkey-server"), "", Path(folder), "", ()).processes() if folder else []
+    return processes_in(Path(folder)) if folder else []
+
+
+def processes_in(folder: Path) -> list[int]:
+    return Server(("redis-server", "valkey-server"), "", folder, "", ()).processes()
 
 
 def lasting(parameters: Mapping[str, str]) -> Result:
@@ -212,6 +216,11 @@ def repair_log() -> str:
     if not presence.is_file(log) or server.processes() or not (zeros := redis_log.trim(log)):
         return ""
     return f"removed {zeros} zero bytes that a power cut has left at the end of {log}"
+
+
+def data_folder() -> Path | None:
+    """Return the folder that the configuration names; None if there is no configuration."""
+    return _server().folder.resolve() if presence.is_file(_theirs()) else None
 
 
 def _has_keys(folder: Path) -> bool:

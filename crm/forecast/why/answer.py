@@ -30,7 +30,7 @@ from crm.forecast.why.repairs import broken, repairs
 from crm.health import absence
 from crm.health.remedy import Layout, Step
 from crm.health.status import folders, last_node, spare, unfit, waiting
-from crm.health.status.copies import bans
+from crm.health.status.copies import bans, without_primary
 from crm.health.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING
 from crm.health.status.steps import decide_again
 from crm.health.status.waiting import Waiting
@@ -234,7 +234,9 @@ def _about_data(found: _Explained) -> Iterator[str]:
             yield Step(f"{data.clone.id}: {entitled}")
         if blocked := keepers.blockade(data.name, data.primaries):
             yield Step(f"{data.clone.id}: {blocked}. For details", f"crm database status {data.name}")
-        if not data.primaries and data.last_primary is not None and data.last_primary not in data.running:
+        if waiting := without_primary(data):
+            yield from (Step(waiting.cause), *waiting.remedy.splitlines())
+        elif not data.primaries and data.last_primary is not None and data.last_primary not in data.running:
             yield Step(f"{data.clone.id}: {data.last_primary.name} was the last primary, so it has the newest data.")
 
 

@@ -17,7 +17,7 @@ from crm.health.status import folders
 from crm.health.status.copy_findings import finding
 from crm.health.status.keepers import warnings
 from crm.policy.model import ClusterState
-from crm.policy.replicas import copies, keepers, records
+from crm.policy.replicas import bars, copies, keepers, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.drbd_states import State
@@ -40,6 +40,8 @@ def read(state: ClusterState, about: StatusAnswer) -> Iterator[Finding]:
         yield from _held(data, about)
         yield from _suspended(data)
         yield from bans(data)
+        if waiting := without_primary(data):
+            yield waiting
         yield from warnings(data)
         yield from folders.warnings(data)
         explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
@@ -52,6 +54,14 @@ def read(state: ClusterState, about: StatusAnswer) -> Iterator[Finding]:
             why = Step("To see why no standby runs", f"crm why {data.clone.id}")
             renewal = Step("If the spare has lost its disk", f"crm data replace {data.volume} NODE")
             yield finding(data, Code.LAST_COPY, reason, Remedy(why, renewal) if data.volume else why)
+
+
+def without_primary(data: Copies) -> Finding | None:
+    """Return why a service waits although a measured copy runs, with the safe way to go on and the other one."""
+    if not (reason := bars.without_primary(data)):
+        return None
+    remedy = Remedy(*(Step(*each) for each in bars.remedies(data)))
+    return finding(data, Code.REPLICA_BEHIND, reason, remedy, condition="no-source")
 
 
 def bans(data: Copies) -> Iterator[Finding]:
@@ -169,6 +179,7 @@ def _unsafe(data: Copies, standby: Standby) -> Finding:
         return finding(data, Code.REPLICA_BEHIND, f"{state}. It may lack data of {standby.primary}", remedy)
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
+        reason += ", and is not promoted unasked" if bars.reason(data, node) else ""
         remedy = Step(
             f"check the connection and the log of {data.name} on {standby.node}.", condition="If it does not catch up"
         )

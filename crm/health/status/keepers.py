@@ -1,4 +1,4 @@
-"""Translates the node attributes in which `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB` warn."""
+"""Translates the node attributes in which `ocf:vigil:PostgreSQL`, `ocf:vigil:MariaDB` and the meter warn."""
 
 import re
 from collections.abc import Iterator
@@ -102,6 +102,8 @@ _OF_MARIADB: Final = {
     ),
 }
 
+_OF_METERS: Final = (replication_record.KEPT, replication_record.DISKS)
+"""What `ocf:vigil:Replication` reports about the data of a former primary of Redis."""
 _OF_THE_DATABASE: Final = (
     replication_record.LOWERED,
     replication_record.TABLES,
@@ -128,6 +130,10 @@ _WHILE_NEEDED: Final = {
 
 def warnings(data: Copies) -> Iterator[Finding]:
     if data.agent not in records.KEEPERS:
+        for node in data.state.nodes if data.meters else ():
+            for attribute in _OF_METERS:
+                if node.online and (value := node.attributes.get(attribute.format(data.name))):
+                    yield from _findings(data, node, attribute, _WARNINGS[attribute], value)
         return
     for parameter, given in data.parameters.items():
         for word in given.split():

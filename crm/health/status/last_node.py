@@ -63,8 +63,9 @@ def advised(state: ClusterState, about: StatusAnswer, found: Sequence[Finding], 
     """Yield the findings. Those for which a lone node waits get the command in their remedy."""
     # Without its network this node would serve nobody, and the others probably run.
     away = [] if about.own_network else absent(state, about)
+    handled = {data.clone.id for data in recorded(state)} if away else set()
     for each in (*found, *(_waiting_databases(state) if away and quorate else ())):
-        if away and (each.code is Code.NO_QUORUM or each.condition == _NO_SOURCE):
+        if away and (each.code is Code.NO_QUORUM or (each.condition == _NO_SOURCE and each.subject in handled)):
             step = Step(
                 "one command starts all services here. It first says what they may lose",
                 COMMAND,

@@ -3,7 +3,8 @@
 Theory of operation. Agents set promotion scores as node attributes. Before the instances are assigned, these raise
 their node scores. After that, each instance gets a priority: its promotion score, changed by locations and colocations
 for the promoted role. The scores of the clone and of its dependents are added. The best instances are promoted, as far
-as the limits allow. Copies that may lack data come last (`crm.policy.replicas.holds`).
+as the limits allow. Copies that may lack data come last (`crm.policy.replicas.holds`), and those that are known to be
+behind are left out (`crm.policy.replicas.bars`).
 """
 
 from crm.policy.assign import colocate, gather, mirrors
@@ -11,7 +12,7 @@ from crm.policy.assign.choice import merge_sort
 from crm.policy.assign.instances import InstanceOrder
 from crm.policy.model import INFINITY, Cause, Clone, Contribution, Node, NodeKind, Primitive, Resource, Role
 from crm.policy.render.scores import promotion_line
-from crm.policy.replicas import holds
+from crm.policy.replicas import bars, holds
 from crm.policy.replicas.records import MARIADB
 from crm.policy.values import add_scores, base_name, parse_score
 lazy from crm.policy.assign.state import Run
@@ -114,11 +115,14 @@ def choose_promoted(run: Run, clone: Clone) -> None:
 def _by_data(run: Run, clone: Clone, scores: PromotionScores, rank: dict[Resource, int]) -> dict[Resource, int]:
     """Return the ranks in the order in which the instances may be promoted (spec: Copies that may lack data)."""
     held = holds.held(data for data in run.replicated if data.clone is clone)
+    barred = bars.barred(data for data in run.replicated if data.clone is clone)
     trusted, last = {}, {}
     for instance in run.children[clone.index]:
         node = run.location(instance)
-        if node is None or node not in held or _cannot_be_demoted(run, instance):
+        if node is None or node not in held | barred or _cannot_be_demoted(run, instance):
             trusted[instance] = rank[instance]
+        elif node in barred:
+            last[instance] = -INFINITY
         else:
             score, is_set = scores.of(instance, node)
             last[instance] = min(rank[instance], score if is_set else -1)

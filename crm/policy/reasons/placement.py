@@ -26,6 +26,7 @@ from crm.policy.reasons import facts
 from crm.policy.reasons.facts import lineage
 from crm.policy.reasons.hands_off import why_hands_off
 from crm.policy.reasons.words import describe, node_state, signed, stopped_by_role
+from crm.policy.replicas import bars, copies
 from crm.policy.values import show_score
 
 _MAX_DEPTH = 4
@@ -229,6 +230,8 @@ class Placement:
         for ticket in self.state.missing_promotion_tickets.get(rsc, ()):
             held = self.state.tickets[ticket].granted
             return f"ticket {ticket} is {'in standby' if held else 'not granted'}, so {rsc.id} may not be promoted"
+        if behind := next(filter(None, map(bars.without_primary, copies.read(self.state, rsc))), None):
+            return behind
         instances = [instance for instance in self.assignment.promotion if instance.top is rsc]
         bans = [
             self.describe(change)

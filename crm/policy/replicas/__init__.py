@@ -12,5 +12,6 @@ Read `copies` first.
 | `copies` | judges the copy on each node, from all of this |
 | `lifetime` | ends a record with its resource |
 | `holds` | finds the copies that no preference may promote |
+| `bars` | finds the copies that are known to be behind, which no score may promote |
 | `elections` | gives forecasts the promotion scores that agents will set |
 """

@@ -9,7 +9,11 @@ primary. So its age is limited by the monitors, and the clocks of the nodes play
 from dataclasses import dataclass
 from functools import cached_property
 
+from agents.common.formats import copy_verdict
+from agents.common.formats.copy_verdict import Standing, Verdict
 from agents.common.known_agents import METER, VOLUME, resource_of
+from crm.cib.dates import show_utc
+from crm.cib.lenient import truthy
 from crm.cib.settings import Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.replicas import drbd_bans, drbd_states, folders, keepers, records
@@ -83,6 +87,39 @@ class Copies:
         record = Reader(self.state.cib, self.state.now).option(f"{self.name}_REPL_INFO").text
         return self.state.nodes_by_name.get(record.partition("|")[0].lower())
 
+    @property
+    def is_measured(self) -> bool:
+        """Whether only a measurement knows the lag, and the agent's promotion scores do not follow from it."""
+        return self.agent not in records.SCORING and (bool(self.meters) or not self.bans)
+
+    @cached_property
+    def is_disposable(self) -> bool:
+        """Whether a person has declared the data a cache."""
+        given = (self.state.operations.parameters(each, None) for each in self.meters[:1])
+        return any(truthy(each.get(copy_verdict.DISPOSABLE, "")) for each in given)
+
+    @cached_property
+    def verdicts(self) -> dict[Node, Verdict]:
+        """What the meters have stored about the copies. It counts only while they are configured."""
+        if not self.meters:
+            return {}
+        reader, prefix = Reader(self.state.cib, self.state.now), copy_verdict.PREFIX.format(self.name)
+        texts = {node: reader.option(f"{prefix}{node.name}").given for node in self.state.nodes}
+        return {node: copy_verdict.parse(text) for node, text in texts.items() if text}
+
+    def known_lack(self, node: Node) -> Reading | None:
+        """Return the last measurement, if it says that a copy is behind. That of the last primary is outdated."""
+        if not self.is_measured or node is self.last_primary:
+            return None
+        if (verdict := self.verdicts.get(node)) and verdict.standing is Standing.BEHIND:
+            since = f" since {show_utc(verdict.since_s)}" if verdict.since_s else ""
+            return Reading(Progress.BEHIND, f"has been behind the primary{since}")
+        # A meter of 0.6.0, and an agent that measures by itself, have only the attribute.
+        value = node.attributes.get(f"{records.MEASURED}{self.name}")
+        last = records.delay(value, rounded_up=bool(self.meters))
+        is_served = any(each in self.running and not self.running[each].failed for each in self.primaries)
+        return last if last.progress is Progress.BEHIND and value != records.DISCONNECTED and not is_served else None
+
     @cached_property
     def bans(self) -> list[DrbdBan]:
         return [ban for ban in drbd_bans.read(self.state) if ban.resource == self.clone.id]
@@ -107,6 +144,10 @@ class Copies:
             return keepers.reading(self.state, self.name, node)
         if self.agent == records.FOLDERS:
             return folders.reading(self.state, self.name, node)
+        measured, stored = self._by_measurement(node), self.known_lack(node)
+        return stored if stored and (measured.progress.is_safe or not self.primaries) else measured
+
+    def _by_measurement(self, node: Node) -> Reading:
         for place in (node, *self.primaries) if self.meters else ():
             if self.meter_on(place) is None:
                 text = f"has an unknown delay, because {self.meters[0].config_id} is not monitored on {place.name}"

@@ -24,7 +24,7 @@ def held(of_clone: Iterable[Copies]) -> frozenset[Node]:
         node
         for copies in of_clone
         for node in copies.state.nodes
-        if doubted(copies, node) and not _agreed(copies, node)
+        if doubted(copies, node) and not is_agreed(copies, node)
     )
 
 
@@ -41,6 +41,8 @@ def doubted(copies: Copies, node: Node) -> bool:
     """Return whether a preference needs a consent to promote the copy on a node."""
     if node in copies.primaries:
         return False
+    if copies.known_lack(node) is not None:
+        return True
     score = copies.score(node)
     eligible = score is not None and score >= 0
     if healthy := [each for each in copies.primaries if each in copies.running and not copies.running[each].failed]:
@@ -62,7 +64,8 @@ def consent(copies: Copies, node: Node) -> str:
     return f"accepts-{zlib.crc32(identity.encode()):08x}"
 
 
-def _agreed(copies: Copies, node: Node) -> bool:
+def is_agreed(copies: Copies, node: Node) -> bool:
+    """Return whether a move has the consent to promote the copy on a node."""
     word = consent(copies, node)
     rules = copies.state.cib.iterfind("configuration/constraints/rsc_location/rule")
     return bool(word) and any(word in rule.get("id", "") for rule in rules)

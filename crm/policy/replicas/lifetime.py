@@ -67,7 +67,7 @@ def with_void_records(document: _Element, operation: Operation, now_s: int) -> O
             record = parse(_text(document, name)) or parse(_text(after, name))
             text = f"{record.text()} {DOUBTFUL} {VOID}" if record else ""
         if text:
-            _write(wanted, name, text)
+            write(wanted, name, PROPERTY.format(name), text)
     return followed_by(operation, difference.operations(after, wanted))
 
 
@@ -133,12 +133,12 @@ def _text(cib: _Element, name: str) -> str:
     return Reader(cib).option(PROPERTY.format(name)).given or ""
 
 
-def _write(cib: _Element, name: str, text: str) -> None:
-    """Store a record under the ids that its agent uses."""
+def write(cib: _Element, name: str, option: str, text: str) -> None:
+    """Store a property of a primitive under the ids that its agent uses."""
     identity, options = PROPERTY_SET.format(name), xml.ensure_section(cib, "crm_config")
     holder = next((each for each in options if each.get("id") == identity), None)
     if holder is None:
         holder = etree.SubElement(options, "cluster_property_set", id=identity)
-    if (pair := Reader(cib).option(PROPERTY.format(name)).pair) is None or pair.getparent() is not holder:
-        pair = etree.SubElement(holder, "nvpair", name=PROPERTY.format(name))
-    pair.attrib.update({"id": f"{identity}-{PROPERTY.format(name)}", "value": text})
+    if (pair := Reader(cib).option(option).pair) is None or pair.getparent() is not holder:
+        pair = etree.SubElement(holder, "nvpair", name=option)
+    pair.attrib.update({"id": f"{identity}-{option}", "value": text})

@@ -39,6 +39,7 @@ METER: Final = known_agents.METER.name
 
 MEASURED: Final = "replication-"
 """Prefix of the node attribute in which an agent records the delay of a standby."""
+DISCONNECTED: Final = "disconnected"
 MAX_DELAY_S: Final = 10
 """Delay in seconds up to which a connected standby counts as following."""
 TRUE: Final = frozenset(("yes", "true", "1", "YES", "TRUE", "True", "ja", "on", "ON"))
@@ -88,7 +89,7 @@ def delay(value: str | None, *, rounded_up: bool) -> Reading:
     """Read the attribute `replication-RSC`."""
     if value is None:
         return Reading(Progress.UNKNOWN, "has a delay that is not measured yet")
-    if value == "disconnected":
+    if value == DISCONNECTED:
         return _DISCONNECTED
     if value == "behind":
         return Reading(Progress.BEHIND, "has not yet caught up with the primary")

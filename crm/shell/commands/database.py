@@ -105,6 +105,9 @@ def restore(
     """Make the data on one node the database, whatever they lack.
 
     Stop the resource and restore the files first. The other nodes keep their data in another folder, and get a copy.
+
+    For Redis, or another database with ocf:vigil:Replication, this promotes a standby that is behind. A former primary
+    of Redis then keeps its data in another folder.
     """
     shell = shell_of(context)
     if cancel == bool(node):

@@ -51,12 +51,14 @@ primitive {id} ocf:vigil:MariaDB \\
     + _WITH_KEEPER,
     "redis": "Redis with standbys and an address\n%% id=cache: what the names begin with"
     + _COMMON
-    + """primitive {id} ocf:heartbeat:redis \\
+    + """%% disposable? true: the data are only a cache, so a copy that is behind may serve
+primitive {id} ocf:heartbeat:redis \\
   params [[config={config}]] [[bin={server}]] [[client_bin={cli}]] [[user={user}]] [[port={port}]] \\
     wait_last_known_master=true \\
   op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s op notify timeout=90s \\
   op monitor interval=10s role=Promoted timeout=60s op monitor interval=11s role=Unpromoted timeout=60s
 primitive {id}-delay ocf:vigil:Replication params resource={id} service=redis password=lrm:// \\
+    [[disposable={disposable}]] \\
   op monitor interval=10s timeout=20s
 clone {id}-delays {id}-delay meta promotable=false @retry@ [[clone-max={count}]]
 order {id}-repaired-first Optional: {id}-delays {id}-copies symmetrical=false"""

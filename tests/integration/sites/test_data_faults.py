@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from data_faults import folders
 from data_faults.administrator import DATA
-from data_faults.services import SERVICES, sh
+from data_faults.services import SERVICES, redis, sh
 from data_faults.site import Site, built
 from data_faults.trial import Check, Recovery, Trial
 
@@ -86,7 +86,8 @@ def test_power_cuts_lose_only_files_within_the_lag_and_these_are_kept() -> None:
 @pytest.mark.workload("Redis")
 @pytest.mark.needs("redis-server", "ocf:heartbeat:redis")
 def test_the_loss_is_found_if_replication_is_asynchronous_and_lags() -> None:
-    with built(SERVICES["redis"]._replace(synchronous=True)) as site:
+    cache = SERVICES["redis"]._replace(set_up=lambda lab: redis(lab, "disposable=true"), synchronous=True)
+    with built(cache) as site:
         result = Trial(site, "lag:1 noticed:1 rehearse crash:0 compare").run()
     assert [wrong.check for wrong in result.wrongs] == [Check.LOSS], "\n".join(result.diary)
 

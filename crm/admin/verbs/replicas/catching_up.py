@@ -23,7 +23,7 @@ from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
 from crm.policy.forecast import rounds
 from crm.policy.model import ClusterState, Node
-from crm.policy.replicas import copies, keepers, records
+from crm.policy.replicas import bars, copies, keepers, records
 from crm.policy.replicas.copies import Copies
 
 Change = Callable[[DocumentTarget], object]
@@ -154,11 +154,18 @@ def at_rest(cib: _Element, change: Change) -> ClusterState:
 
 
 def starved(base: _Element, root: _Element) -> str:
-    """Return sentences about the primaries that lose their last standby by a change, and cannot go on without one."""
-    fed = {data.name for data in replicated(base) if data.needs_standby and data.standbys}
-    later = copies.read(at_rest(deepcopy(root), lambda _: None)) if fed else ()
+    """Return sentences about the primaries that lose their last standby by a change, and cannot go on without one.
+
+    It also names those that end while their standbys are behind, so that none takes over.
+    """
+    present = replicated(base)
+    fed = {data.name for data in present if data.needs_standby and data.standbys}
+    lacks = {data.name: lacking([(data, data.standbys)]) for data in present if data.is_measured and data.primaries}
+    later = copies.read(at_rest(deepcopy(root), lambda _: None)) if fed or any(lacks.values()) else ()
     lonely = (data for data in later if data.name in fed and data.is_starved)
-    return " ".join(f"{data.clone.id} loses its last standby: {keepers.STARVED}." for data in lonely)
+    waiting = (data for data in later if lacks.get(data.name) and bars.without_primary(data))
+    texts = [f"{data.clone.id} loses its last standby: {keepers.STARVED}." for data in lonely]
+    return " ".join((*texts, *(f"{lacks[data.name]} It would not be promoted." for data in waiting)))
 
 
 def _measure(target: Target, wanted: Iterable[Copies]) -> bool:

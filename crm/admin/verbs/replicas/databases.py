@@ -10,7 +10,8 @@ from typing import Final
 
 from lxml import etree
 
-from agents.common.formats import postgresql_settings, replica_status
+from agents.common.formats import copy_verdict, postgresql_settings, replica_status
+from agents.common.formats.copy_verdict import Standing, Verdict
 from agents.common.formats.replica_status import ReplicaStatus
 from agents.common.formats.replication_record import (
     COPY_ANEW,
@@ -29,12 +30,12 @@ from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.catching_up import Tell
 from crm.admin.verbs.resources import find, find_node, state_in, state_of
-from crm.admin.verbs.target import Target, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.cib import xml
 from crm.cib.settings import Reader
 from crm.policy.model import INFINITY, ClusterState, Node
 from crm.policy.reasons.facts import last_words
-from crm.policy.replicas import copies, keepers, lifetime, records
+from crm.policy.replicas import copies, elections, keepers, lifetime, records
 from crm.policy.replicas.copies import Copies
 
 SETTINGS: Final = "settings"
@@ -75,6 +76,12 @@ def one(state: ClusterState, resource: str) -> Copies:
     known = ", ".join(data.name for data in every(state))
     agents = " or ".join(records.KEEPERS)
     raise _not_so(f"{resource} is no promotable {agents}{f'; expected one of {known}' if known else ''}")
+
+
+def restorable(state: ClusterState, resource: str) -> Copies:
+    """Return the database for a restore. A person can also choose among copies that only a meter watches."""
+    own = copies.read(state, find(state, resource).outermost)
+    return next((data for data in own if data.is_measured and data.meters), None) or one(state, resource)
 
 
 def sights(target: Target, data: Copies) -> dict[str, ReplicaStatus]:
@@ -305,7 +312,7 @@ def await_standby(target: Target, resource: str, node: str, limit_s: float, tell
 
 def check_restore(target: Target, resource: str, node: str) -> str:
     """Return the node's name as the cluster spells it. Raise VerbError if its data cannot become the database now."""
-    data = one(state_of(target), resource)
+    data = restorable(state_of(target), resource)
     found = find_node(data.state, node)
     if data.primaries:
         raise _not_so(
@@ -321,10 +328,31 @@ def check_restore(target: Target, resource: str, node: str) -> str:
 
 def name_restored(target: Target, resource: str, node: str | None) -> None:
     """Let no copy be promoted but that on a node, whatever it lacks. None takes this back."""
-    data = one(state_of(target), resource)
+    data = restorable(state_of(target), resource)
+    if data.is_measured:
+        _name_measured(target, data, node)
+        return
     for each in data.state.nodes:
         if each.online:
             _order(target, each.name, TAKE_OVER.format(data.name), RESTORE if each.name == node else None)
+
+
+def _name_measured(target: Target, data: Copies, node: str | None) -> None:
+    """Store the choice as a verdict, which the meter of the next primary replaces."""
+    named = {each.name: verdict for each, verdict in data.verdicts.items() if verdict.standing is Standing.CHOSEN}
+    wanted = {name: verdict._replace(standing=Standing.BEHIND) for name, verdict in named.items()}
+    if node is not None:
+        former = data.verdicts.get(find_node(data.state, node))
+        wanted[node] = Verdict(Standing.CHOSEN, former.since_s if former else 0)
+
+    def store(cib: etree._Element) -> None:
+        for name, verdict in wanted.items():
+            lifetime.write(cib, data.name, f"{copy_verdict.PREFIX.format(data.name)}{name}", verdict.text())
+
+    edit(target, store, "crm")
+    if node is not None:
+        # Redis's agent gives no score to a standby that has started without a primary, and never raises one.
+        _order(target, node, f"master-{data.name}", str(elections.ELECTED))
 
 
 def await_restored(target: Target, resource: str, node: str, limit_s: float, tell: Tell | None = None) -> None:
@@ -332,7 +360,7 @@ def await_restored(target: Target, resource: str, node: str, limit_s: float, tel
     rest = f"No other copy is promoted. To allow that again:  crm database restore {resource} --cancel"
 
     def unfinished() -> str:
-        data = one(state_of(target), resource)
+        data = restorable(state_of(target), resource)
         found = find_node(data.state, node)
         if any(each.fail_counts.get(found) for each in data.instances):
             raise VerbError(errors.FAILED, f"{data.name} has failed on {node}; crm status says why. {rest}")
@@ -340,6 +368,9 @@ def await_restored(target: Target, resource: str, node: str, limit_s: float, tel
             raise VerbError(errors.FAILED, f"the cluster has promoted {data.primaries[0].name}, and not {node}")
         if found not in data.running:
             return f"{data.name} does not yet run on {node}."
+        if data.is_measured:
+            is_promoted = data.primaries and not data.running[found].changing
+            return "" if is_promoted else f"{node} waits for its promotion."
         if not data.primaries and found.attributes.get(f"{records.MEASURED}{data.name}") == "entitled":
             return f"{node} has ended its recovery, and waits for its promotion."
         problem = sights(target, data).get(node, ReplicaStatus()).problem

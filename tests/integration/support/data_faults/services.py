@@ -59,9 +59,9 @@ def wizard(lab: LabCluster, name: str, *parameters: str) -> str:
     return lab.place("db-ip")
 
 
-def redis(lab: LabCluster) -> None:
+def redis(lab: LabCluster, *parameters: str) -> None:
     sh(lab, "n1", f"echo 'requirepass {stores.PASSWORD}' >> /etc/redis/redis.conf")
-    wizard(lab, "redis")
+    wizard(lab, "redis", *parameters)
 
 
 def mariadb(lab: LabCluster, replication: str = "sync") -> None:

@@ -153,8 +153,9 @@ FOLDER = Workload(
 )
 POSTGRESQL = Workload("postgresql", _postgresql, f"psql postgres://app:app@{IP}/app -Xqc '{_ROW}'", ("pg_ctlcluster",))
 MARIADB = Workload("mariadb", _mariadb, f"mariadb -h {IP} -uapp -papp app -e '{_ROW}'", ("mariadbd", "mariadb-backup"))
+# The write of its client changes nothing. Otherwise the data would be kept aside after the cut.
 REDIS = Workload(
-    "redis", _redis, f"redis-cli -h {IP} -a of-the-lab set a b | grep -x OK", ("redis-server", "ocf:heartbeat:redis")
+    "redis", _redis, f"redis-cli -h {IP} -a of-the-lab del nothing | grep -x 0", ("redis-server", "ocf:heartbeat:redis")
 )
 CONTAINER = Workload("container", _container, PAGE, ("podman", "busybox"))
 MACHINE = Workload(

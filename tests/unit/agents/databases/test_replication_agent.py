@@ -33,6 +33,8 @@ class Node:
     def __post_init__(self) -> None:
         change = 'case $3 in -U) echo "$4" > $2 ;; -D) rm -f $2 ;; -Q) cat others ;; esac'
         self.write("attrd_updater", f"cd {self.folder}; {change}")
+        self.write("crm_attribute", f'cd {self.folder}; echo "<nvpair name=\\"$6\\" value=\\"$8\\"/>" > $6')
+        self.write("cibadmin", f"cat {self.folder}/db-copy-on-*")
         self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder)
         self.service = "redis"
         self.primary(source="1", offset=500)
@@ -62,6 +64,12 @@ class Node:
         assert self.run(action).ok
         path = self.folder / "replication-db"
         return path.read_text().strip() if path.exists() else None
+
+    def verdicts(self) -> dict[str, str]:
+        """Return the stored verdicts after a monitor. This node is called `here`."""
+        self.delay("monitor")
+        found = {each.name.removeprefix("db-copy-on-"): each.read_text() for each in self.folder.glob("db-copy-on-*")}
+        return {name if name == "far" else "here": text.split('"')[3].split()[0] for name, text in found.items()}
 
     @property
     def details(self) -> ReplicationLag:
@@ -95,6 +103,41 @@ def test_the_delay_is_the_time_since_the_standby_had_everything(node: Node) -> N
     assert node.delay("monitor") == "0"
     node.primary(offset=900)
     assert (node.delay("monitor"), node.details.lag_bytes) == ("600", 400)
+
+
+def test_only_a_measurement_beside_a_primary_changes_the_verdict_of_a_standby(node: Node) -> None:
+    node.delay()
+    for offset, verdict in ((500, "current"), (800, "behind"), (500, "current")):
+        node.primary(offset=offset)
+        node.redis(REDIS.format("slave", "up"))
+        assert node.verdicts() == {"here": verdict}
+        node.redis(REDIS.format("slave", "down"))
+        assert node.verdicts() == {"here": verdict}
+
+
+def test_a_standby_that_has_never_followed_is_behind(node: Node) -> None:
+    node.redis(REDIS.format("slave", "down"))
+    assert (node.delay(), node.verdicts()) == ("disconnected", {"here": "behind"})
+
+
+@pytest.mark.parametrize(
+    ("connected", "source", "verdict"),
+    [(1, "1", "current"), (1, "", "current"), (0, "1", "behind"), (1, None, "behind")],
+    ids=["it follows", "it has just connected", "it has just left", "its node is off"],
+)
+def test_the_primary_judges_a_standby_that_gets_no_changes(
+    node: Node, connected: int, source: str | None, verdict: str
+) -> None:
+    (node.folder / "db-copy-on-far").write_text('<nvpair name="db-copy-on-far" value="current"/>')
+    record = f'host="far" value="{ReplicationLag(0, False, source or "").text()}"'
+    (node.folder / "others").write_text("" if source is None else record)
+    node.redis(REDIS.format("master", "") + f"connected_slaves:{connected}")
+    assert (node.delay(), node.verdicts()) == (None, {"here": "current", "far": verdict})
+
+
+def test_a_verdict_that_cannot_be_stored_fails_no_monitor(node: Node) -> None:
+    node.write("crm_attribute", "exit 1")
+    assert (node.delay(), node.verdicts()) == ("0", {})
 
 
 def test_an_attribute_that_the_cluster_has_lost_is_back_after_a_monitor(node: Node) -> None:
