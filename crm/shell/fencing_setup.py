@@ -119,7 +119,7 @@ class Dialog(run_workflow.Dialog):
     def plan(self, target: Target, configuration: Configuration) -> Work:
         found = planning.plan(target, self._request, retry=bool(self._test))
         planning.write(found, configuration.root)
-        testing = bool(found.trials and (found.changes if self._test is None else self._test))
+        testing = bool(found.all_trials and (found.changes if self._test is None else self._test))
         self._costs = set_up.costs(target, found) if testing else ()
         work = set_up.of(self._request, found, test=testing, accepted=self._costs)
         return replace(work, questions=(set_up.warning(target, found), *work.questions)) if testing else work

@@ -106,7 +106,7 @@ def test_the_tutorial_and_a_volume_work_with_the_rpm(network: Lan, tmp_path: Pat
     install_and_join(alpha, beta)
     assert ":unconfined_t:" in alpha.type("ps -o label= $(systemctl show -P MainPID vigild)")
     with switched_plugs(router, tmp_path / "plugs") as plugs:
-        follow_the_last_steps(alpha, beta, router, plugs, lambda *_: beta.boot())
+        follow_the_last_steps(alpha, beta, router, plugs, lambda server, *_: server.boot())
 
         plugs["beta"] = "on"
         beta.boot()

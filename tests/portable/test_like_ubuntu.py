@@ -40,11 +40,11 @@ def use_netplan(server: Server) -> None:
     server.wait(lambda: "(configured)" in typed(server, "networkctl status eth0"), "netplan has set no address")
 
 
-def boot_with_netplan(beta: Server, router: Router) -> None:
-    beta.boot()
-    router.connect(beta, "beta", ADDRESSES["beta"])
-    use_netplan(beta)
-    typed(beta, "systemctl start nginx vigild")
+def boot_with_netplan(server: Server, name: str, router: Router) -> None:
+    server.boot()
+    router.connect(server, name, ADDRESSES[name])
+    use_netplan(server)
+    typed(server, "systemctl start nginx vigild")
 
 
 def test_a_fresh_clone_leads_to_the_web_page_of_the_tutorial(tmp_path: Path) -> None:

@@ -6,7 +6,8 @@ the target's network switch. The caller learns that from the target's incarnatio
 
 The wrong machine may be the one that leads the trial. So the target watches, too. If it outlives the leader, it
 switches the device on again. It remembers the result until it restarts, which it must do for a change of its cable.
-A trial goes on if its client disconnects, so that no machine is left off.
+A trial goes on if its client disconnects, so that no machine is left off. Another member leads the trial of the node
+that the client has asked. That node answers only if it has survived, which is a failure.
 """
 
 import asyncio
@@ -19,6 +20,7 @@ from agents.common.ipc.errors import ApiError
 from agents.runner.process import run_process
 from agents.types import AgentId, Operation, OperationResult
 from crm.api.server import Call
+from crm.config import releases
 from crm.daemon.auth.access import name_of
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.methods.base import NodeMethods
@@ -29,9 +31,12 @@ from messaging.types import Member
 
 PROBE: Final = "fencing.probe"
 WATCH: Final = "fencing.watch"
+LEAD: Final = "fencing.lead"
 QUESTION_S: Final = 25
 FLUSH_MS: Final = 10_000
 SWITCH_S: Final = 120
+LEAD_S: Final = 600
+"""Longer than all the steps of a trial together."""
 SILENT_S: Final = 5
 """Time beyond `deadtime` for the members to agree that a node has ended."""
 PLACE: Final = ("ip", "ipport", "hosts", "plug", "outlet", "systems_uri", "mac", "devices")
@@ -49,6 +54,7 @@ class TrialMethods(NodeMethods):
         """The last failed trials of this node's devices."""
         node.peers.handler(PROBE, self._probe_here)
         node.peers.handler(WATCH, self._watch)
+        node.peers.handler(LEAD, self._lead_here)
 
     async def probe(self, call: Call) -> dict[str, Any]:
         """Let a member ask a device that need not be configured. `last-trial` asks only the member's memory."""
@@ -72,11 +78,23 @@ class TrialMethods(NodeMethods):
         """End a member by a device, or without `agent` by its watchdog. Raise ApiError unless exactly it has ended."""
         call.only("node", "agent", "parameters")
         target, own = self.known_node(call.need_text("node")), self.node.settings.node_name
-        if target == own:
-            raise ApiError(errors.BAD_REQUEST, f"{target} is this node; expected another member")
+        others = sorted(each.name for each in self._members() if each.name != own)
+        if target == own and not others:
+            raise ApiError(errors.BAD_REQUEST, f"{target} is the only member, so nobody could watch its test")
+        leader = others[0] if target == own else own
+        trial = {**_device_in(call), "target": target, "leader": leader, "by": name_of(call.peer)}
+        if leader == own:
+            return await self._lead_here(trial)
+        try:
+            return await self.ask_member(leader, LEAD, trial, self._lead_here, LEAD_S)
+        except ApiError as error:
+            if error.code == errors.UNKNOWN_METHOD:
+                raise ApiError(error.code, releases.too_old(leader)) from None
+            raise
+
+    async def _lead_here(self, trial: Trial) -> dict[str, Any]:
         if self._busy.locked():
             raise ApiError(errors.CONFLICT, "another test of fencing is under way")
-        trial = {**_device_in(call), "target": target, "leader": own, "by": name_of(call.peer)}
         if problem := await asyncio.shield(self._tasks.start(self._lead(trial))):
             raise ApiError(errors.FAILED, problem)
         return {}
@@ -100,7 +118,10 @@ class TrialMethods(NodeMethods):
                     await self.ask_member(target, WATCH, {**trial, "result": problem}, self._watch, QUESTION_S)
             elif _switches(trial):  # The cluster's own fencing must not hit the target while it boots.
                 await _until(lambda: not self.node.fencing.core.past.pending(), QUESTION_S)
-            return "; ".join(filter(None, (problem, await self._switch_on(trial))))
+            problem = "; ".join(filter(None, (problem, await self._switch_on(trial))))
+            text = f"tested the fencing of {target}: {problem or 'it went down, and no other node'}"
+            self.node.journal.record("requested", {"by": trial["by"], "text": text})
+            return problem
 
     async def _end(self, trial: Trial, before: frozenset[Member], reset_ms: int) -> str:
         """End the target, and return what has gone wrong."""

@@ -52,7 +52,7 @@ def setup(
     timeout_s: Annotated[int, typer.Option("--timeout", help="Seconds after which a watchdog resets its node.")] = 0,
     deadtime_s: Annotated[int, typer.Option("--deadtime", help="For rented servers: the deadtime in seconds.")] = 0,
     test: Annotated[
-        bool | None, typer.Option("--test/--no-test", help="Switch each other node off once. Default: ask.")
+        bool | None, typer.Option("--test/--no-test", help="Restart each node once, this one last. Default: ask.")
     ] = None,
     as_json: AsJson = False,
 ) -> None:

@@ -4,6 +4,8 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+lazy from lxml.etree import _Element
+
 from crm.admin.editing.grammar.words import quote
 from crm.admin.verbs.target import Target
 from crm.workflows.driver.plan import Action, Run
@@ -34,8 +36,8 @@ class Statement:
 class Plan:
     """What a way needs. `crm.workflows.fencing.work` turns it into work, with or without the trials.
 
-    `device_s`: how long a working device needs; None if that is unknown. `untestable`: the node that leads the set-up,
-    if it is among those that are set up.
+    `device_s`: how long a working device needs; None if that is unknown. `own_trial`: that of the node on which the
+    set-up runs. It ends the set-up, so it is not among the `trials`, and follows the commit. `base`: the CIB before.
     """
 
     steps: tuple[Action, ...] = ()
@@ -43,7 +45,12 @@ class Plan:
     statements: tuple[Statement, ...] = ()
     warnings: tuple[str, ...] = ()
     device_s: int | None = None
-    untestable: str = ""
+    own_trial: Trial | None = None
+    base: _Element | None = field(default=None, repr=False, compare=False)
+
+    @property
+    def all_trials(self) -> tuple[Trial, ...]:
+        return (*self.trials, *filter(None, (self.own_trial,)))
 
     @property
     def changes(self) -> list[str]:

@@ -57,7 +57,8 @@ def plan(target: Target, request: Request, *, retry: bool = False) -> Plan:
     found = replace(
         found,
         trials=tuple(each for each in found.trials if each.node != site.here),
-        untestable=site.here if any(each.node == site.here for each in found.trials) else "",
+        own_trial=next((each for each in found.trials if each.node == site.here), None),
+        base=cib,
         statements=(*found.statements, *enable),
         warnings=(*found.warnings, *(_of_levels(site, present) if way.agent and found.statements else ())),
     )

@@ -1,20 +1,30 @@
-"""The work of a set-up: prepare the machines, test them, commit, and report the time of a recovery."""
+"""The work of a set-up: prepare the machines, test them, commit, and report the time of a recovery.
+
+The node on which the set-up runs is tested last, after the commit, because its test ends this program. If the program
+survives, the test has failed, and the commit is taken back.
+"""
 
 from collections.abc import Collection
+from copy import deepcopy
 from functools import partial
-from typing import Final
+from typing import Final, NoReturn
+
+from lxml.etree import _Element
 
 from agents.common import secrecy
 from agents.common.foreign_text import command_line
+from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.providers.table import FENCE_AGENT
 from crm.admin.commands.costs import Cost, Kind, sentences
 from crm.admin.commands.nodes import Fence
+from crm.admin.editing.configuration import ConfigurationError
+from crm.admin.editing.undo import undone
 from crm.admin.verbs import quorum
 from crm.admin.verbs.fence import fencing
 from crm.admin.verbs.lifecycle import settle
 from crm.admin.verbs.replicas import catching_up
-from crm.admin.verbs.target import Target, read
+from crm.admin.verbs.target import Target, edit, read
 from crm.api.status_answer import StatusAnswer
 from crm.core.fencing.fence_methods import Kind as Means
 from crm.core.fencing.fence_methods import NodeReview
@@ -34,16 +44,17 @@ ANNOUNCED_S: Final = 20.0
 
 
 def costs(target: Target, plan: Plan) -> tuple[Cost, ...]:
-    """Return what the tests would cost beyond a failover."""
+    """Return what the tests would cost beyond a failover. The own node has the new fencing at its test."""
     return tuple(cost for each in plan.trials for cost in review(Fence(each.node), target).costs(GRAVE))
 
 
 def warning(target: Target, plan: Plan) -> str:
     """Return what a person must know before the tests."""
-    nodes = [each.node for each in plan.trials]
+    nodes = [each.node for each in plan.all_trials]
     devices = {each.get("id") for each in read(target).iterfind("configuration//primitive[@class='stonith']")}
-    running = sorted({name for node in nodes for name in fencing.affected(target, node)} - devices)
+    running = sorted({name for node in nodes for name in fencing.active_on(target, node)} - devices)
     texts = [f"The test restarts {', then '.join(nodes)} as a power cut does."]
+    texts += [f"The restart of {nodes[-1]} ends this session, when all else is done."] if plan.own_trial else []
     texts += [f"That interrupts {', '.join(running)}, at worst until the node is back."] if running else []
     if any(each.parameters.keys() & {"ip", "hosts"} for each in plan.trials):
         texts.append("If the devices are swapped, it hits another node, perhaps this one; then repeat the set-up.")
@@ -61,7 +72,7 @@ def of(request: Request, plan: Plan, *, test: bool, accepted: Collection[Cost] =
         tuple(each.text for each in accepted),
         (*plan.steps, *trials),
         partial(write, plan) if plan.statements else None,
-        partial(_prove, plan, test=test),
+        partial(_prove, plan, refused, test=test),
         plan.warnings,
         settled=frozenset(("lacking-secret",) if request.way.is_rented else ()),  # A step stores it.
     )
@@ -79,21 +90,74 @@ def _line(request: Request, *, test: bool) -> str:
     return command_line(("crm", "fencing", "setup", request.way.name, *words, "--test" if test else "--no-test"))
 
 
-def _prove(plan: Plan, run: Run, *, test: bool) -> Report:
+def _prove(plan: Plan, refused: frozenset[Kind], run: Run, *, test: bool) -> Report:
     report = Report(("Fencing is configured.",) if plan.statements else ()).followed_by(_report(run.target, plan))
-    here = plan.untestable
-    untested = [each.node for each in plan.trials if not test] + ([here] if here else [])
-    if test and untested:
-        text = f"{here} cannot watch its own test. On another node, type:  crm fencing test {here}"
-        return report.followed_by(Report((text,)))
+    if test and plan.own_trial and not report.failures:
+        for line in (*report.done, *(f"warning: {each}" for each in report.remaining)):
+            run.tell(line)
+        _try_own(plan, plan.own_trial, refused, run)
+    untested = [each.node for each in plan.all_trials if not test or each is plan.own_trial]
     text = f"only a test shows that this really ends {', '.join(sorted(untested))}. For that, add --test"
     return report.followed_by(Report((), remaining=(text,) if plan.changes and untested else ()))
 
 
+def _await_calm(node: str, refused: frozenset[Kind], run: Run) -> str:
+    """Return what the test of a node would still cost after some patience."""
+    settle(run.target)
+    return catching_up.wait(lambda: sentences(review(Fence(node), run.target).costs(refused)), CALM_S, run.tell)
+
+
+def _try_own(plan: Plan, trial: Trial, refused: frozenset[Kind], run: Run) -> NoReturn:
+    node = trial.node
+    untested = (
+        f"fencing is configured, but {node} was not tested. Later, type on another node:  crm fencing test {node}"
+    )
+    if cost := _await_calm(node, refused, run):
+        raise NotPossible(untested, [cost])
+    run.tell(f"Testing {node} ... If this session ends and {node} restarts, the set-up is complete.")
+    try:
+        run.target.call("fencing.trial", node=node, agent=trial.agent, parameters=dict(trial.parameters))
+    except ApiError as error:
+        if error.code in (errors.BAD_REQUEST, errors.CONFLICT, errors.UNKNOWN_METHOD):  # Nothing was switched.
+            raise NotPossible(untested, [error.message]) from None
+        reason = error.message if error.code == errors.FAILED else f"{error.message}. {_only_silent(node)}"
+    else:
+        reason = _only_silent(node)
+    raise NotPossible(f"the test of {node} has failed", filter(None, (reason, _take_back(plan, run))))
+
+
+def _take_back(plan: Plan, run: Run) -> str:
+    """Undo the commit, so that the cluster does not rely on a way that has failed. Return a sentence about it."""
+    if plan.base is None or not plan.statements:
+        return ""
+    before, after = plan.base, deepcopy(plan.base)
+    write(plan, after)
+
+    def undo(cib: _Element) -> None:
+        cib[:] = list(undone(cib, before, after))
+
+    def obstacle() -> str:
+        try:
+            answer = StatusAnswer.ask(run.target)
+            if len(answer.online) < len(answer.nodes):  # The change of a part of the cluster could get lost.
+                return "not all nodes are online"
+            edit(run.target, undo, run.client)
+        except (ApiError, ConfigurationError) as error:
+            return str(error)
+        return ""
+
+    if left := catching_up.wait(obstacle, CALM_S):
+        return f"The new fencing is still configured, because {left}. Do not rely on it."
+    return "The new fencing was taken out of the configuration again."
+
+
+def _only_silent(node: str) -> str:
+    return f"{node} was silent, but has not restarted. Does the device power its network switch?"
+
+
 def _try(trial: Trial, refused: frozenset[Kind], run: Run) -> None:
     node, target, tell = trial.node, run.target, run.tell
-    settle(target)
-    if cost := catching_up.wait(lambda: sentences(review(Fence(node), target).costs(refused)), CALM_S, tell):
+    if cost := _await_calm(node, refused, run):
         raise NotPossible(f"{node} was not tested, and the set-up has stopped", [cost])
     tell(f"Testing {node} ...")
     before, failed = (
@@ -107,9 +171,7 @@ def _try(trial: Trial, refused: frozenset[Kind], run: Run) -> None:
     tell(f"ok: {node} went down, and no other node.")
     _await_return(target, node, tell, is_rented=trial.agent == FENCE_AGENT)
     if StatusAnswer.ask(target).find_incarnation(node) in (before, None):
-        raise NotPossible(
-            failed, [f"{node} was silent, but has not restarted. Does the device power its network switch?"]
-        )
+        raise NotPossible(failed, [_only_silent(node)])
     tell(f"ok: {node} is back.")
 
 
@@ -129,7 +191,7 @@ def _report(target: Target, plan: Plan) -> Report:
         answer = quorum.messaging(target, "watchdog")
         return ", ".join(name for name, ms in answer["peers"].items() if answer["own"].get("presumed_ms") and not ms)
 
-    if not all(each.agent for each in plan.trials):
+    if not all(each.agent for each in plan.all_trials):
         catching_up.wait(unannounced, ANNOUNCED_S)
     found = fencing.check(target)
     wrong = (each.text for each in found.findings if each.severity == "error")

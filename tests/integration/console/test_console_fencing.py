@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import browsing
 import pytest
-from fenced_labs import devices, plugged
+from fenced_labs import devices, plugged, setup
 from filling import fill, look, press
 from playwright.sync_api import expect
 
@@ -35,11 +35,18 @@ def test_plugs_are_set_up_and_a_machine_is_replaced() -> None:
         press(page, "Show the plan")
         look(page, "fencing-plan")
         assert "sesame7" not in page.content() and not devices(site.lab)
-        page.get_by_label("n2 may be switched off now").check()
+        page.get_by_label("n2, n1 may be switched off now").check()
+        wired, plugs["n1"].wired = plugs["n1"].wired, lambda _: None  # A working plug would end this console.
         press(page, "Set up and test")
         expect(page.locator("#state")).to_contain_text("n2 went down")
         expect(page.locator("#state")).to_contain_text("If n2 fails, its services start elsewhere")
+        expect(page.locator("#state")).to_contain_text("but n1 ran on")
         look(page, "fencing-done")
+        assert not devices(site.lab)
+        at["n1"] = at["n1"].replace("127.0.0.1", "localhost")  # n1 remembers the address that has failed.
+        words = (*(f"{node}={place}" for node, place in at.items()), "--password", "sesame7", "--option", "on_delay=0")
+        plugs["n1"].wired = wired
+        setup(site.lab, "plug", *words, "--no-test")
         assert devices(site.lab) == ["fence-n1", "fence-n2"]
 
         page.goto("/node/n2")

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from conftest import LabCluster
-from fenced_labs import SERVICE, devices, plugged, refusal, setup
+from fenced_labs import SERVICE, devices, plugged, refusal, setup, setup_with_test
 
 from crm.shell.lab.layout import Isolation
 
@@ -18,8 +18,13 @@ def test_plugs_are_checked_tested_and_configured_and_then_recover_a_service(
         assert "add --test to allow the test" in refusal(made, *right)
         assert not devices(made) and all(each.on for each in plugs.values())
 
-        said = setup(made, *right, "--test")
-        assert "n2 went down, and no other node" in said and "crm fencing test n1" in said
+        wired, plugs["n1"].wired = plugs["n1"].wired, lambda _: None
+        assert "but n1 ran on" in refusal(made, *right, "--test")
+        assert not devices(made) and all(each.on for each in plugs.values())
+        plugs["n1"].wired = wired
+
+        said = setup_with_test(made, *right)
+        assert "n2 went down, and no other node" in said
         assert "If n2 fails, its services start elsewhere after about 4 s" in said
         assert devices(made) == ["fence-n1", "fence-n2"]
         assert "fail" not in made.crm("n1", "status").stdout.lower()

@@ -13,7 +13,7 @@ import fence_endpoints
 import pytest
 from conftest import LabCluster
 from fence_endpoints import Plugs, free_port, process
-from fenced_labs import SERVICE, devices, plugged, refusal, setup
+from fenced_labs import SERVICE, devices, plugged, refusal, setup, setup_with_test
 
 from crm import config
 from crm.shell.lab import cluster
@@ -55,13 +55,23 @@ def test_swapped_plugs_and_a_plug_of_something_else_are_never_configured(make_la
         assert not devices(made) and all(each.on for each in plugs.values())
 
 
+def test_a_plug_that_only_cuts_the_own_node_off_is_taken_out_again(make_lab: MakeLab) -> None:
+    made = make_lab(isolation_wanted=Isolation.PROCESS)
+    with plugged(made) as (plugs, at):
+        plugs["n2"].wired = lambda state: made.ask("partition", nodes=["n2"]) if state == "off" else made.ask("heal")
+        words = ("plug", f"n1={at['n1']}", f"n2={at['n2']}", "--option", "on_delay=0", "--test")
+        said = made.crm("n2", "fencing", "setup", *words, check=False).stderr
+        assert "the test of n2 has failed" in said and "taken out" in said
+        assert not devices(made)
+
+
 def test_configured_plugs_are_tested_again_and_the_node_comes_back(make_lab: MakeLab) -> None:
     made = make_lab(isolation_wanted=Isolation.PROCESS)
     with plugged(made) as (_, at):
         words = ("plug", f"n1={at['n1']}", f"n2={at['n2']}", "--option", "on_delay=0")
         setup(made, *words, "--no-test")
         made.configure(f"property fencing-action=off\n{SERVICE}")
-        assert "n1 is back" in made.crm("n2", "fencing", "setup", *words, "--test").stdout
+        assert "n1 is back" in setup_with_test(made, *words, node="n2")
         assert made.online() == {"n1", "n2"}
 
 
@@ -109,7 +119,7 @@ def test_only_an_empty_disk_becomes_the_third_vote(make_lab: MakeLab, tmp_path: 
     used.write_bytes(content := bytes(12 << 20) + b"RAID".ljust(4096, b"\0"))
     assert "has data" in refusal(made, "watchdog", *watchdogs, "--disk", str(used), "--force")
     assert used.read_bytes() == content
-    said = setup(made, "watchdog", *watchdogs, "--disk", empty_disk(tmp_path / "disk"), "--test")
+    said = setup_with_test(made, "watchdog", *watchdogs, "--disk", empty_disk(tmp_path / "disk"))
     assert "n2 is back" in said and "after 19.8 s" in said
     assert {config.load(made.lab.config(node)).quorum.tie_breaker.type for node in made.lab.nodes} == {"qdisk"}
     made.configure(SERVICE)
@@ -118,7 +128,7 @@ def test_only_an_empty_disk_becomes_the_third_vote(make_lab: MakeLab, tmp_path: 
 
 def test_three_nodes_need_nothing_but_their_watchdogs(make_lab: MakeLab) -> None:
     made, watchdogs = with_idle_watchdogs(make_lab, nodes=3)
-    said = setup(made, "watchdog", *watchdogs, "--test")
+    said = setup_with_test(made, "watchdog", *watchdogs)
     assert "n2 is back" in said and "n3 is back" in said and said.count("after 19.8 s") == 3
 
 
@@ -132,7 +142,7 @@ def test_poison_pills_are_set_up_and_survive_the_boot(make_lab: MakeLab) -> None
         assert cluster.run(made.lab, node, ["sh", "-c", install], input=unit, text=True).returncode == 0
     assert "not the same disk" in refusal(made, "disk", *watchdogs, "--disk", "/root/own", "--test")
     words = ("disk", *watchdogs, "--disk", empty_disk(made.lab.shared / "disk"))
-    assert "If n2 fails, its services start elsewhere after about 16 s" in setup(made, *words, "--test")
+    assert "If n2 fails, its services start elsewhere after about 16 s" in setup_with_test(made, *words)
     assert setup(made, *words).startswith("unchanged")
 
 

@@ -310,19 +310,19 @@ def switched_plugs(router: Router, folder: Path) -> Iterator[Plugs]:
         yield plugs
 
 
-def boot_beta(beta: Server, router: Router) -> None:
-    beta.boot()
-    router.connect(beta, "beta", ADDRESSES["beta"])
-    beta.type("systemctl start nginx vigild")  # These machines boot only to basic.target.
+def boot_server(server: Server, name: str, router: Router) -> None:
+    server.boot()
+    router.connect(server, name, ADDRESSES[name])
+    server.type("systemctl start nginx vigild")  # These machines boot only to basic.target.
 
 
 def protect_and_cut_the_power(alpha: Server, beta: Server, router: Router, tmp_path: Path) -> None:
     with switched_plugs(router, tmp_path / "plugs") as plugs:
-        follow_the_last_steps(alpha, beta, router, plugs, boot_beta)
+        follow_the_last_steps(alpha, beta, router, plugs, boot_server)
 
 
 def follow_the_last_steps(
-    alpha: Server, beta: Server, router: Router, plugs: Plugs, boot: Callable[[Server, Router], None]
+    alpha: Server, beta: Server, router: Router, plugs: Plugs, boot: Callable[[Server, str, Router], None]
 ) -> None:
     """Follow the steps 3 to 5, and expect the web page after each of the last two."""
 
@@ -335,8 +335,14 @@ def follow_the_last_steps(
         power_of_beta("off", setup)
         beta.cut_power()
         power_of_beta("on", setup)
-        boot(beta, router)
-        setup.result()
+        boot(beta, "beta", router)
+        SystemdMachine.wait(lambda: "off alpha" in plugs.journal or setup.done(), "alpha's plug is not tested")
+        assert not setup.done(), setup.result()
+        alpha.cut_power()
+        SystemdMachine.wait(lambda: "on alpha" in plugs.journal, "alpha stays off")
+        boot(alpha, "alpha", router)
+        SystemdMachine.wait(lambda: alpha.online() == beta.online() == set(ADDRESSES), "alpha is not back")
+        beta.type("crm cluster wait")
 
         pid = beta.type("systemctl show -P MainPID nginx")
         assert PAGES.split("```\n")[1] in beta.type_and_agree(*told(4))
@@ -347,7 +353,8 @@ def follow_the_last_steps(
         power_of_beta("off", cut)
         beta.cut_power()
         assert "nginx" in cut.result()
-    assert plugs.journal == ["off beta", "on beta", "off beta"]
+    assert [each for each in plugs.journal if "beta" in each] == ["off beta", "on beta", "off beta"]
+    assert plugs["alpha"] == "on"
     assert router.run("curl", "-sf", "http://10.0.0.100/").stdout
 
 

@@ -5,6 +5,7 @@ import json
 import browsing
 import pytest
 from conftest import make_labs
+from fenced_labs import setup_with_test
 from filling import fill, press
 from playwright.sync_api import expect
 
@@ -52,8 +53,8 @@ def test_the_set_up_refuses_what_cannot_work_and_then_configures_and_tests_the_f
             assert code == 1 and "n2: the provider" in said and words in said
         assert lab.crm("n1", "configure", "show").stdout == before
 
-        code, said = set_up(*with_file, "--test")
-        assert code == 0 and "n2 went down, and no other node" in said and "there is no failover" in said
+        said = setup_with_test(lab, provider, *given, *with_file)
+        assert credential not in said and "n2 went down, and no other node" in said and "there is no failover" in said
         assert "no real provider has been tried" in said and "a ping node proves little" in said
         assert "cibsecret" not in said
         assert deadtimes_ms(lab) == {deadtime_ms}

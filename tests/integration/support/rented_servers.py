@@ -22,6 +22,7 @@ from data_faults import services, stores
 from data_faults.clients import ADDRESS, Clients
 from data_faults.services import sh
 from data_faults.year import building
+from fenced_labs import await_restart, incarnation
 
 from crm.shell.lab import cluster
 from crm.shell.lab.layout import CLIENT, OUTSIDE_ADDRESS, SUBNET, VIRTUAL_IP, Lab, ProviderName
@@ -52,7 +53,7 @@ def read_steps(lab: Lab) -> dict[int, list[str]]:
     return {int(number): re.findall(r"(?m)^    (crm .*)$", section) for number, section in sections}
 
 
-def type_on(lab: LabCluster, node: str, command: str) -> str:
+def type_on(lab: LabCluster, node: str, command: str, *, check: bool = True) -> str:
     """Run a command with a terminal as its input, where the user answers each question with yes."""
     keyboard, terminal = pty.openpty()
     try:
@@ -62,7 +63,7 @@ def type_on(lab: LabCluster, node: str, command: str) -> str:
         os.close(keyboard)
         os.close(terminal)
     print(f"{node}# {command}\n{ended.stdout}{ended.stderr}")  # noqa: T201 - a failed test shows it
-    assert ended.returncode == 0, f"{command}: {ended.stdout}{ended.stderr}"
+    assert ended.returncode == 0 or not check, f"{command}: {ended.stdout}{ended.stderr}"
     return str(ended.stdout + ended.stderr)
 
 
@@ -169,7 +170,10 @@ def built(provider: ProviderName) -> Iterator[Rented]:
         assert joining == ["crm cluster invite n2", "crm cluster join --token TOKEN"]
         type_on(lab, "n1", init)
         building.join(lab, "n2")
-        said = "".join(type_on(lab, "n1", each) for each in steps[3])
+        (fencing,), before = steps[3], incarnation(lab, "n1")
+        said = type_on(lab, "n1", fencing, check=False)
+        assert "If this session ends" in said and "has failed" not in said, said
+        await_restart(lab, "n1", before)
         for command in steps[4]:
             type_on(lab, "n1", command)
         sh(lab, lab.place("db-ip"), services.POSTGRESQL_TABLE)

@@ -237,6 +237,11 @@ def affected(target: Target, node: str) -> list[str]:
     if node == status.node:
         text = f"{node} is this node: it would not live to see the end; run it on another one"
         raise VerbError(NOT_SO, text, subject="node", known=[name for name in names if name != node])
+    return active_on(target, node)
+
+
+def active_on(target: Target, node: str) -> list[str]:
+    """Return the resources that may run on any known node."""
     states = xml.elements(xml.section(read(target), xml.STATUS), "node_state")
     histories = (each for state in states if state.get("uname") == node for each in state.iter("lrm_resource"))
     return sorted({each.get("id", "") for each in histories if state_of(each).may_be_active})
