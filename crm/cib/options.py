@@ -251,8 +251,8 @@ CLUSTER_PROPERTIES: Final = _table(
         "move-lifetime",
         INTERVAL,
         "0",
-        "How long the effect of `crm resource move` and `ban` lasts if the command names no time; 0: until "
-        "`crm resource clear`.",
+        "How long the effect of `crm resource move` and `ban` lasts if the command names no time; 0: a move ends "
+        "when it is done, and a ban with `crm resource clear`.",
     ),
     Option("rules-in-effect", TEXT, "", "The sets whose date rule holds on the DC's clock; set by the cluster."),
     Option(

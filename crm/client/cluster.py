@@ -125,7 +125,8 @@ class Cluster:
     def move(self, resource: str, to: str = "", *, lifetime: str = "") -> Warnings:
         """Move a resource to a node, or away from its current node if none is given.
 
-        This holds for a `lifetime` such as `2h` or `forever`, else for the property `move-lifetime`, or until `clear`.
+        This holds for a `lifetime` such as `2h` or `forever`, else for the property `move-lifetime`. Without both, it
+        ends when the move is done.
         """
         return self._resource(pb.RESOURCE_ACTION_MOVE, resource, to, lifetime)
 

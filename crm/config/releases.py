@@ -11,7 +11,11 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-SINCE: Final[Mapping[str, str]] = {}
+END_OF_MOVES: Final = "a move that ends by itself"
+
+SINCE: Final[Mapping[str, str]] = {
+    END_OF_MOVES: "0.7.0",
+}
 """The first release of each feature. A parameter without a row is as old as its agent.
 
 A feature is an agent (`ocf:vigil:Check`), a `member`, or an order to a keeper (`crm database copy`).

@@ -58,7 +58,7 @@ class ChangeSummary:
 
 
 def deeds(before: etree._Element, after: etree._Element, at_s: int) -> tuple[ChangeSummary, ...]:
-    """Return what was done at a time. The end of a restart and the removal of expired moves are not worth telling."""
+    """Return what was done at a time. The end of a restart and the removal of ended moves are not worth telling."""
     (before, old_records), (after, new_records) = map(_without_records, (before, after))
     old_bans, new_bans = ({each.constraint: each for each in read_bans(cib, at_s)} for cib in (before, after))
     old, new = (_objects(cib, {*old_bans, *new_bans}) for cib in (before, after))
@@ -107,11 +107,12 @@ def _of_bans(old: dict[str, Ban], new: dict[str, Ban], at_s: int) -> Iterator[Ch
             if identity not in old and not ban.prefers:
                 yield ChangeSummary(f"restarted {ban.resource}{f' on {ban.node}' if ban.node else ''}")
         elif identity not in new:
-            if not ban.expired:
+            if not ban.expired and not ban.passing:
                 text = f"ended the move of {what} to" if ban.prefers else f"lifted the ban of {what} from"
                 yield ChangeSummary(f"{text} {ban.node}", about)
         elif old.get(identity) != ban:
             text = f"moved {what} to {ban.node}" if ban.prefers else f"banned {what} from {ban.node}"
+            text = f"moved {what} away from {ban.node}" if ban.passing and not ban.prefers else text
             yield ChangeSummary(text, about, identity, end_of(ban, at_s))
 
 

@@ -2,7 +2,8 @@
 
 Theory of operation. `rounds` is the only loop of this kind. Plans of commands, rehearsals and the proposals of
 `crm why` all use it. After each transition, the CIB gets the attributes and promotion scores that the agents set
-(`crm.policy.agent_values`). `doubts.of` and `left_to_agents` name the values that are only assumed.
+(`crm.policy.agent_values`). `doubts.of` and `left_to_agents` name the values that are only assumed. Moves end as
+they do on the DC (`crm.policy.move_ends`).
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -17,7 +18,7 @@ from crm.policy.agent_values.effects import Effects
 from crm.policy.decision_limit import MAX_ROUNDS as MAX_ROUNDS
 from crm.policy.decision_limit import DecisionLimit
 from crm.policy.model import Clone, NodeKind, Primitive
-from crm.policy.schedule import Transition, schedule
+from crm.policy.schedule import Transition, ends_of_moves, schedule
 from crm.policy.simulate import StatusSection, execute
 
 LOST_QUORUM: Final = "no-quorum-panic"
@@ -58,14 +59,21 @@ def rounds(
         if plan and not limit.admit(plan):  # The DC would drop this plan, too.
             yield Round(transition, (), at_rest=False)
             return
+        over = ends_of_moves(transition, masked=masked).over if first is None and transition.state.quorate else ()
         execution = execute(cib, transition, now, realistic=True, unfenceable=unfenceable)
         _keep_off(cib, execution.executed, now)
         came_late = agents.follow(cib, transition, execution.executed)
-        at_rest = first is None and not (execution.had_effect or came_late)
+        _remove_constraints(cib, {each.constraint for each in over})
+        at_rest = first is None and not (execution.had_effect or came_late or over)
         yield Round(transition, execution.executed, at_rest)
         if at_rest:
             return
         first = None
+
+
+def _remove_constraints(cib: _Element, ids: Collection[str]) -> None:
+    for section in cib.iterfind("configuration/constraints") if ids else ():
+        section[:] = [each for each in section if each.get("id") not in ids]
 
 
 def _keep_off(cib: _Element, executed: Iterable[Action], now: int) -> None:

@@ -18,7 +18,7 @@ from functools import partial
 from lxml.etree import _Element
 
 from agents.common.process.garbage import without_collection
-from crm.policy import refused_migrations
+from crm.policy import move_ends, refused_migrations
 from crm.policy.actions.collective import create_actions
 from crm.policy.actions.definitions import DefinitionCheck, clear_removed
 from crm.policy.actions.delayed_connections import await_unreached
@@ -151,29 +151,51 @@ def schedule(
     explain: bool = False,
     show_scores: bool = False,
     show_utilization: bool = False,
+    without: frozenset[str] = frozenset(),
 ) -> Transition:
     """Decide where each resource runs, and return the necessary actions.
 
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
     whose digests leave out tracing. `for_dc` has no effect: every caller gets the graph that the DC carries out.
+    `without`: ids of location constraints that do not count.
     """
+    place = partial(assign, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
 
+    def decide(ignored: frozenset[str]) -> Transition:
+        return _decide(cib, now, masked, place, without | ignored)
+
+    with without_collection():
+        return move_ends.without_harmful_bans(decide(frozenset()), decide)
+
+
+def ends_of_moves(transition: Transition, *, masked: bool) -> move_ends.Ends:
+    """Return what becomes of the moves that end by themselves. The CIB must still be that of the decision."""
+    state = transition.state
+    return move_ends.judge(transition, lambda ids: schedule(state.cib, state.now, masked=masked, without=ids))
+
+
+def _decide(
+    cib: _Element,
+    now: int,
+    masked: bool,
+    place: Callable[[ClusterState, Locations, list[Colocation]], Assignment],
+    ignored: frozenset[str],
+) -> Transition:
     def read(given_up: frozenset[str]) -> tuple[ClusterState, Constraints]:
         state = unpack(cib, now, masked, given_up)
+        state.recheck_candidates += move_ends.deadlines(state)
         refused_migrations.hold(state, held)
-        constraints = read_constraints(state)
+        constraints = read_constraints(state, ignored)
         safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
         constraints = replace(constraints, locations=safe)
         return state, replace(constraints, locations=with_unfit_avoided(state, constraints))
 
-    place = partial(assign, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
     held: frozenset[str] = frozenset()
-    with without_collection():
+    transition = _corrected(read, place)
+    while more := refused_migrations.repeated(transition.state, transition.synapses) - held:
+        held |= more
         transition = _corrected(read, place)
-        while more := refused_migrations.repeated(transition.state, transition.synapses) - held:
-            held |= more
-            transition = _corrected(read, place)
     return transition
 
 

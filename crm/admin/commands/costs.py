@@ -36,6 +36,8 @@ class Kind(StrEnum):
     """A restart would only stop the resource."""
     NO_MOVE = "no-move"
     """The named resource cannot go to the named node, or to any other one."""
+    MOVES_BACK = "moves-back"
+    """The named resource would return at once after its move."""
     UNRECOVERED = "unrecovered"
     """A failed service would not be recovered."""
     UNPROTECTED = "unprotected"
@@ -137,6 +139,7 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     Kind.FENCING:         (_A,   _R,   _A,   _,    _W,    _R),
     Kind.NO_RESTART:      (_A,   _R,   _R,   _R,   _R,    _R),
     Kind.NO_MOVE:         (_A,   _R,   _,    _,    _R,    _R),
+    Kind.MOVES_BACK:      (_W,   _W,   _,    _,    _W,    _W),
     Kind.UNRECOVERED:     (_A,   _R,   _,    _,    _W,    _R),
     Kind.UNPROTECTED:     (_A,   _W,   _,    _,    _W,    _W),
     Kind.NO_NODE:         (_A,   _W,   _A,   _,    _W,    _W),

@@ -3,6 +3,7 @@
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import ClassVar, Final, Self
@@ -20,13 +21,18 @@ from crm.admin.verbs import failures, generated_settings, lifecycle, nodes, unma
 from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.resources import find, state_in
 from crm.admin.verbs.target import Target, read
+from crm.config import releases
 from crm.policy.model import Clone
 from crm.policy.reasons.facts import BAN
+lazy from crm.admin.verbs import version_gate
 lazy from crm.admin.verbs.documents import DocumentTarget
+lazy from crm.admin.verbs.replicas import switchover
 lazy from crm.policy import service_parts
 
 FOREVER: Final = "forever"
 """Lifetime of a move or ban that only ends when it is cleared."""
+BESIDE_OLDER_NODES: Final = "10min"
+"""Longest life of a move that ends by itself, while a node that would not end it can become the DC."""
 _WANTS: Final = {
     (lifecycle.TARGET_ROLE, "Started"): Want.RUNNING,
     (lifecycle.TARGET_ROLE, "Promoted"): Want.RUNNING,
@@ -195,8 +201,8 @@ class Placement(OnResource[moves.Moved]):
 class Move(Placement):
     """Moves a resource to a node, or away from its present one.
 
-    `force`: also ban the present node. `may_stay`: a move to the present node keeps the resource there, and is no
-    error.
+    Without a lifetime and without `move-lifetime`, the cluster ends the move when it is done. `force`: also ban the
+    present node. `may_stay`: a move to the present node is no error.
     """
 
     forms: ClassVar = (
@@ -209,14 +215,38 @@ class Move(Placement):
 
     force: bool = False
     may_stay: bool = True
+    at_most: str = field(default="", compare=False)
+    """A lifetime after which a move that should end by itself ends in any case."""
+
+    def run(self, target: Target, author: Author) -> moves.Moved:
+        if self.lifetime or isinstance(target, DocumentTarget):
+            return super().run(target, author)
+        before = read(target)
+        limited = replace(self, at_most=BESIDE_OLDER_NODES) if _has_older_nodes(target) else self
+        moved = Placement.run(limited, target, author)
+        if moved.passing:
+            with suppress(ApiError):  # Without the scores, the move holds the new primary.
+                switchover.keep_successors(target, before, self.assume)
+        return moved
 
     def constrain(self, copy: DocumentTarget, until: str) -> moves.Moved:
-        how = {"promoted": self.promoted, "force": self.force, "may_stay": self.may_stay}
+        passing = not self.lifetime and not moves.default_end(copy.load())
+        if passing and self.at_most:
+            until = moves.end_of(self.at_most)
+        how = {"promoted": self.promoted, "force": self.force, "may_stay": self.may_stay, "passing": passing}
         return moves.move(copy, self.resource, self.node, until=until, **how)
 
     def goals(self, cib: _Element) -> Iterator[Goal]:
         yield self._place_goal(cib, Want.ON_NODE if self.node else Want.OFF_NODE, of_primary=True)
         yield Goal(Want.NOT_DOWN, self.resource)
+
+
+def _has_older_nodes(target: Target) -> bool:
+    try:
+        gate = version_gate.ask(target)
+    except ApiError:
+        return False
+    return any(each.certain for each in gate.lacks(releases.END_OF_MOVES, gate.nodes))
 
 
 @dataclass(frozen=True)

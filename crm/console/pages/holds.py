@@ -65,7 +65,7 @@ def _bans(status: ClusterStatus) -> Iterator[Hold]:
                 f"{subject(ban)} is {'moved to' if ban.prefers else 'banned from'} {ban.node}",
                 (ban.resource, ban.node),
                 end_of(ban, status.now),
-                "End the move" if ban.prefers else "Lift the ban",
+                "End the move" if ban.prefers or ban.passing else "Lift the ban",
                 f"crm resource clear {ban.resource} {ban.node}",
                 ban.owner,
             )

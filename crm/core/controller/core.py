@@ -59,6 +59,7 @@ from crm.core.controller.messages import (
     decode,
 )
 from crm.core.controller.node_attributes import NodeAttributes
+from crm.core.controller.off_on_purpose import OffOnPurpose
 from crm.core.controller.orders import LocalOrders, about_targets
 from crm.core.controller.outbox import Outbox
 from crm.core.controller.pending_changes import PendingChanges
@@ -99,6 +100,7 @@ class Controller:
         self._attributes = NodeAttributes(me, cib, self.settings)
         self._shutdown = Shutdown(self._needs_watchdog)
         self._last_member = LastMember(self.settings.off)
+        self._off = OffOnPurpose(self.settings.off_on_purpose)
         self._remotes_in_use = RemotesInUse(cib, self.settings.remotes_in_use)
         self._unrecorded = UnrecordedMembers(me.node_id)
         self._renewed: set[int] = set()
@@ -272,14 +274,16 @@ class Controller:
         stored = self._last_member.on_view(view) + self._remotes_in_use.on_view()
         if known := stored + self._unrecorded.on_view(self._cib.document, view):
             self._cib.apply_status(known)
-        effects += self._last_member.keep(self._cib.document, view)
+        effects += [*self._last_member.keep(self._cib.document, view), *self._off.on_view(view)]
         if self.me.node_id not in view.group:
             self._joining.drop_out()
             self._memory.ordered.clear()  # Other members receive the results meanwhile.
             self.dc = None
             return effects
         has_attributes = bool(self._attributes.own)
-        announced = self._joining.begin(view, was_dc=was_dc, leaving=self.leaving, has_attributes=has_attributes)
+        announced = self._joining.begin(
+            view, was_dc=was_dc, leaving=self.leaving, has_attributes=has_attributes, off=self._off.names
+        )
         return [*effects, announced]
 
     def on_delivered(self, sender: int, payload: bytes, tag: int | None, epoch_s: int, now_ms: int) -> list[Effect]:
@@ -418,6 +422,7 @@ class Controller:
         fields = {"dc": name, "cib": str(self._cib.version), "source": agreement.source}
         effects: list[Effect] = [Record("dc", fields, causal.of_view(view.view_id)), Joined()]
         effects += self._open_if_allowed()
+        effects += self._off.on_synchronised(self._cib.document, view, join.facts.values())
         self._note_startup(agreement, view, now_ms)
         for changes in self._fencing.survivors(self._cib.document, view):
             effects += self.publish(changes)
@@ -493,6 +498,9 @@ class Controller:
         effects: list[Effect] = self._keep_places()
         if any(isinstance(update, NodeState | EraseNode) for update in effective):
             effects += self._last_member.keep(self._cib.document, self.view)
+            effects += self._off.on_status(self._cib.document, self.view)
+        if self.shutting_down and any(isinstance(update, Attributes) for update in effective):
+            effects += self._off.on_leaving(self._cib.document, self.me.name)
         effects += self._attributes.keep() if message.words else []
         if remotes := remote.connected_or_gone(message):
             self._memory.forget_orders(remotes)
@@ -671,7 +679,7 @@ class Controller:
     # --- fencing -----------------------------------------------------------------------------------------------------
 
     def fence(self, action: Action, transition_key: str, delay_ms: int, cause: str) -> list[Effect]:
-        return self._fencing.for_transition(action, transition_key, delay_ms, self.view, cause)
+        return self._fencing.for_transition(action, transition_key, delay_ms, self.view, cause, self._off.names)
 
     def fence_on_request(self, target: str, how: str, delay_ms: int = 0, reason: str = "") -> list[Effect]:
         """Fence a node on request. A fencing that is under way already answers this request, too."""
@@ -726,6 +734,8 @@ class Controller:
         effects = self.publish(
             changes_when_off(document, view, target, action, transition_key, incarnation, causes, outlived)
         )
+        if action == "off" and not transition_key and not outlived and target in self.settings.expected_nodes:
+            effects += self._off.on_ordered_off(target)
         # With a quorum disk or an arbiter, the settings have no votes.
         if outlived or len(self.settings.votes or self.settings.expected_nodes) != 2:
             return effects

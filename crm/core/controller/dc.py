@@ -37,7 +37,7 @@ from crm.cib import xml
 from crm.cib.records.reprobes import UNWATCHED
 from crm.core.controller import cleanup, membership, properties, remote, reprobes, status, unexpected_results
 from crm.core.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
-from crm.core.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, Record, Resign, UseFeatures
+from crm.core.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, EndMove, Record, Resign, UseFeatures
 from crm.core.controller.election import Facts, common_features
 from crm.core.controller.expected_members import ExpectedMembers
 from crm.core.controller.interlock_guard import InterlockGuard
@@ -376,8 +376,10 @@ class Coordinator:
             return [failed, *self._resign(now_ms)]
         self.memory.failed_decisions = 0
         decided = plan(reprobes.without_looks(graph))
+        ends = [EndMove(path) for path in graph.ended_moves if self._need is None and self.view.quorate]
         graph, marks = self._looking.on_decision(self.cib.document, graph, current=self._need is None)
-        return self._mark(marks, causes) + self._use_decision(number, graph, decided, causes, epoch_ms, now_ms)
+        effects = self._mark(marks, causes) + self._use_decision(number, graph, decided, causes, epoch_ms, now_ms)
+        return [*effects, *ends]
 
     def _use_decision(
         self, number: int, graph: Graph, decided: list[str], causes: Causes, epoch_ms: int, now_ms: int

@@ -149,6 +149,13 @@ class KeepRemotes:
 
 
 @dataclass(frozen=True, slots=True)
+class KeepOffOnPurpose:
+    """Store which nodes no fencing may switch on (`crm.core.controller.off_on_purpose`). This survives a reboot."""
+
+    names: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
 class TellOff:
     """Tell messaging that the other of two nodes is off, so that this one needs no tie-breaker."""
 
@@ -218,6 +225,13 @@ class Disable:
 
 
 @dataclass(frozen=True, slots=True)
+class EndMove:
+    """Remove the constraint of a move that is over, if this XPath still finds it."""
+
+    path: str
+
+
+@dataclass(frozen=True, slots=True)
 class Record:
     """Write a line to the event log. `cause` is the id of the event that led to it (`crm.core.events.causes`)."""
 
@@ -242,6 +256,7 @@ Effect = (
     | KeepOff
     | TellOff
     | KeepRemotes
+    | KeepOffOnPurpose
     | KeepPlaces
     | Acknowledge
     | Answer
@@ -249,6 +264,7 @@ Effect = (
     | Refused
     | UseFeatures
     | Disable
+    | EndMove
     | Record
 )
 

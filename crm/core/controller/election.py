@@ -65,6 +65,8 @@ class Facts:
     """Its disk lacks the number of this view."""
     had_quorum: bool = True
     """Its crm has been synchronised in a quorate view. Otherwise a part with quorum may take its node for off."""
+    off_on_purpose: Sequence[str] = ()
+    """The absent nodes that it knows to be off on purpose (`crm.core.controller.off_on_purpose`)."""
 
     @property
     def cold(self) -> bool:

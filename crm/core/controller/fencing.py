@@ -89,10 +89,18 @@ class FencingRequests:
         return {target for target, _ in self._jobs}
 
     def for_transition(
-        self, action: Action, transition_key: str, delay_ms: int, view: View | None, cause: str = ""
+        self,
+        action: Action,
+        transition_key: str,
+        delay_ms: int,
+        view: View | None,
+        cause: str = "",
+        staying_off: Collection[str] = (),
     ) -> list[Effect]:
+        """Begin the fencing of a transition. `staying_off`: the nodes that get `off` in place of `reboot`."""
         target = action.node or ""
         how = action.meta("stonith_action") or "reboot"
+        how = "off" if how == "reboot" and target in staying_off else how
         devices = {name: action.meta(meta) or "" for name, meta in DEVICES.items()} if how == "on" else {}
         job = self._jobs.get((target, how == "on"))
         if job is not None:

@@ -6,6 +6,7 @@ nodes. Each view begins with `begin`. When `Joining.completed` returns an agreem
 """
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from crm.cib import xml
 from crm.core.controller import failures, status
@@ -90,10 +91,11 @@ class Joining:
         """Leave the group. Its members may go on without this one."""
         self.join, self._was_away = None, True
 
-    def begin(self, view: View, *, was_dc: bool, leaving: bool, has_attributes: bool) -> Effect:
-        """Announce this member's facts to a new view."""
+    def begin(self, view: View, *, was_dc: bool, leaving: bool, has_attributes: bool, off: frozenset[str]) -> Effect:
+        """Announce this member's facts to a new view. `off`: the nodes that are off on purpose."""
         self.join = Join(view.group)
-        return self._outbox.multicast(Announcement(self._facts(view, was_dc, leaving, has_attributes)))
+        facts = replace(self._facts(view, was_dc, leaving, has_attributes), off_on_purpose=tuple(sorted(off)))
+        return self._outbox.multicast(Announcement(facts))
 
     def _facts(self, view: View, was_dc: bool, leaving: bool, has_attributes: bool) -> Facts:
         if self.last_synced is None:

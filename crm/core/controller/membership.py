@@ -59,7 +59,7 @@ def updates_for(
         never_seen = state.get("in_ccm") is None
         if identity not in present and not waited_for and not never_seen and not _is_remote(state):
             expected = None if state.get("expected") else _expected_of_unheard(document, view, identity)
-            if rivals and state.get("expected") == "down" and _was_fenced(state):
+            if rivals and state.get("expected") == "down" and was_fenced(state):
                 expected = "member"
             updates.append(NodeState(identity, state.get("uname", ""), False, "offline", "down", expected))
             updates += _no_longer_leaving(document, identity)
@@ -110,7 +110,7 @@ def never_quorate(document: etree._Element, view: View, facts: Iterable[Facts]) 
     return tuple(sorted(each.name for each in facts if not each.had_quorum))
 
 
-def _was_fenced(state: etree._Element) -> bool:
+def was_fenced(state: etree._Element) -> bool:
     """Return whether a node that is off has been fenced. One that has left cleanly keeps its history."""
     return state.find("lrm") is None
 

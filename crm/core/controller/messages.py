@@ -277,4 +277,5 @@ def _read_facts(data: dict[str, Any]) -> Facts:
     values = {field.name: data[field.name] for field in _FACTS if field.name in data or field.default is MISSING}
     values["version"] = Version.parse(values["version"])
     values["standing"] = tuple(values["standing"])
+    values["off_on_purpose"] = tuple(values.get("off_on_purpose", ()))
     return Facts(**values)

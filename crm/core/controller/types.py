@@ -47,6 +47,8 @@ class Settings:
     feature_set: str = xml.FEATURE_SET
     remotes_in_use: frozenset[str] = frozenset()
     """The stored data of `KeepRemotes`."""
+    off_on_purpose: frozenset[str] = frozenset()
+    """The stored data of `KeepOffOnPurpose`."""
 
 
 @dataclass(frozen=True, slots=True)

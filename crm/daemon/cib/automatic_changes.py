@@ -73,13 +73,16 @@ async def use_features(cib: Replication, feature_set: str) -> None:
         _log.warning("the cluster does not work with feature set %s yet: %s", feature_set, error)
 
 
-async def remove_window(cib: Replication, path: str) -> None:
-    """Remove a maintenance window that has expired. Programs such as pcs would still read and write its value."""
+async def remove_ended(cib: Replication, path: str) -> None:
+    """Remove a maintenance window, or the constraint of a drill or a move, that has ended.
+
+    Programs such as pcs would still read and write the value of a window.
+    """
     try:
         await cib.request(Operation(Kind.DELETE, xpath=path), automatic=True)
     except ApiError as error:
         if error.code != errors.NOT_FOUND:  # Somebody has ended or extended it meanwhile.
-            _log.warning("an expired maintenance window or drill is still in the configuration: %s", error)
+            _log.warning("a maintenance window, drill or move that has ended is still in the configuration: %s", error)
 
 
 async def disable(cib: Replication, resource: str) -> None:

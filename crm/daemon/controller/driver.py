@@ -49,6 +49,7 @@ def controller_settings(
     cores: int,
     cib_lost: bool,
     remotes_in_use: frozenset[str] = frozenset(),
+    off_on_purpose: frozenset[str] = frozenset(),
 ) -> Settings:
     """Return the controller's settings, from the configuration, this machine and the state of an earlier crm."""
     return Settings(
@@ -65,6 +66,7 @@ def controller_settings(
         weights=settings.weights,
         cib_lost=cib_lost,
         remotes_in_use=remotes_in_use,
+        off_on_purpose=off_on_purpose,
         feature_set=settings.feature_set,
     )
 

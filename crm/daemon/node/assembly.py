@@ -34,10 +34,12 @@ from crm.core.controller.effects import (
     Decide,
     Disable,
     Effect,
+    EndMove,
     Execute,
     Fence,
     Forget,
     Joined,
+    KeepOffOnPurpose,
     KeepRemotes,
     Leave,
     LookAgain,
@@ -56,6 +58,7 @@ from crm.daemon.base.journal import Journal
 from crm.daemon.base.peers import Peers
 from crm.daemon.base.saved_state import SavedState
 from crm.daemon.base.settings import DaemonSettings
+from crm.daemon.base.stored_names import StoredNames
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.cib import automatic_changes
 from crm.daemon.cib.replication import Replication, ReplicationHost
@@ -66,7 +69,6 @@ from crm.daemon.controller.tiebreak_facts import TiebreakFacts, tell_off, weight
 from crm.daemon.executor.local import ExecutorHost, LocalExecutor
 from crm.daemon.executor.remotes import Remotes
 from crm.daemon.executor.spare_checking import SpareChecking
-from crm.daemon.executor.stored_remotes import StoredRemotes
 from crm.daemon.fencing.requests import Fencing
 from crm.daemon.node.fencing_host import NodeHost
 from crm.daemon.node.member_facts import MemberFacts
@@ -91,7 +93,8 @@ class Node:
         self.journal = Journal(settings.node_name, now_ms)
         self._tasks = Tasks(self.broken)
         self._saved = SavedState(settings.run_dir)
-        self._in_use = StoredRemotes(settings.state_dir, self._tasks)
+        self._in_use = StoredNames(settings.state_dir / "remotes-in-use", self._tasks)
+        self._off = StoredNames(settings.state_dir / "off-on-purpose", self._tasks)
         self._tiebreak = TiebreakFacts()
         self._restored = asyncio.Event()
         """Set when the executor knows what the previous crm has left running."""
@@ -105,7 +108,9 @@ class Node:
             Identity(settings.node_id, settings.node_name, self.crm_id),
             self.cib,
             self.executing.core,
-            controller_settings(settings, self._saved, self.surroundings.cores(), self.cib.lost, self._in_use.names),
+            controller_settings(
+                settings, self._saved, self.surroundings.cores(), self.cib.lost, self._in_use.names, self._off.names
+            ),
         )
         self.controlling = ControllerDriver(self.controller, self.group, self._saved, self._tasks, self._hand_over)
         self.changed = self.controlling.changed
@@ -211,6 +216,7 @@ class Node:
         await self.fencing.close()
         await self.cib.close()
         await self._in_use.flush()
+        await self._off.flush()
         await self.policy.close()
 
     def broken(self, error: BaseException) -> None:
@@ -406,8 +412,12 @@ class Node:
                 self._tasks.start(automatic_changes.use_features(self.cib, feature_set))
             case Disable(resource):
                 self._tasks.start(automatic_changes.disable(self.cib, resource))
+            case EndMove(path):
+                self._tasks.start(automatic_changes.remove_ended(self.cib, path))
             case KeepRemotes(names):
                 self._in_use.save(names)
+            case KeepOffOnPurpose(names):
+                self._off.save(names)
             case TellOff(confirmation):
                 self._tasks.start(tell_off(self.group.client, confirmation))
             case Joined():

@@ -79,7 +79,7 @@ class WindowChecks:
         ends = endings(node.cib.document) | drills.endings(node.cib.document, int(now_s))
         # One at a time: each removal is a change of the configuration, which leads here again.
         if expired := next((path for path, end_s in ends.items() if end_s <= now_s), None):
-            self._start(automatic_changes.remove_window(node.cib, expired))
+            self._start(automatic_changes.remove_ended(node.cib, expired))
         elif ends:
             self._removal = asyncio.get_running_loop().call_later(min(ends.values()) - now_s, self._remove_expired)
 

@@ -10,7 +10,8 @@ is, because of its score and not because another node has more resources; and no
 any other change, `decide` returns None and the whole CIB is scheduled.
 
 The whole CIB is always scheduled for components with a clone, and for clusters with bundles, guests, remote nodes,
-tickets, placement by capacity, tags or patterns in constraints, unfencing or shutdown locks.
+tickets, placement by capacity, tags or patterns in constraints, unfencing, shutdown locks or a move that ends by
+itself.
 """
 
 import itertools
@@ -24,7 +25,7 @@ from lxml import etree
 from lxml.etree import _Element
 
 from crm.cib import xml
-from crm.cib.records import node_faults
+from crm.cib.records import node_faults, passing_moves
 from crm.daemon.scheduler.documents import pieces_of
 from crm.policy.model import ClusterState, FenceNode, Group, NodeKind, Primitive
 from crm.policy.related import related
@@ -185,6 +186,7 @@ def _is_plain(transition: Transition) -> bool:
         and not _fences(state)
         and not any(node_faults.ATTRIBUTE in node.attributes for node in state.nodes)
         and not state.problems
+        and not passing_moves.read(state.cib)
         and all(node.kind is NodeKind.CLUSTER and node.online and not node.unclean for node in state.nodes)
         and not any(rsc.removed for rsc in state.all_resources)
     )

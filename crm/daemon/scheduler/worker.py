@@ -156,7 +156,7 @@ def decide(
             standing.offer(document, epoch_s, transition)
         reasons = fencing_reasons(transition)
         graph = with_double_runs(with_marks(with_reasons(transition.to_xml(), reasons), marks), transition)
-        return OK, with_series(graph, series_of(transition, bool(reasons))).encode()
+        return OK, with_series(with_ended_moves(graph, transition), series_of(transition, bool(reasons))).encode()
     except Exception as error:
         return _failed(error)
 
@@ -292,6 +292,15 @@ def with_double_runs(graph: str, transition: Transition) -> str:
     if not (found := double_runs(transition.state)):
         return graph
     return graph.replace("<transition_graph", f"<transition_graph {attribute('double-runs', json.dumps(found))}", 1)
+
+
+def with_ended_moves(graph: str, transition: Transition) -> str:
+    """Return the graph with the XPaths of the moves that are over at its root, if there are any."""
+    from crm.policy.schedule import ends_of_moves
+
+    if not (paths := [each.path for each in ends_of_moves(transition, masked=False).over]):
+        return graph
+    return graph.replace("<transition_graph", f"<transition_graph {attribute('ended-moves', json.dumps(paths))}", 1)
 
 
 def with_marks(graph: str, marks: Marks) -> str:

@@ -28,7 +28,7 @@ from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
-from crm.forecast.review import departure, left_behind, node_removal, problems, stays
+from crm.forecast.review import departure, left_behind, moves_back, node_removal, problems, stays
 from crm.forecast.review import plan as planning
 from crm.forecast.review.plan import Plan, Step
 from crm.forecast.review.unmonitored import MAX_NAMED
@@ -118,6 +118,7 @@ class Review:
             *(self._of_plan() if kinds & _OF_PLAN else ()),
             *(Cost(Kind.NO_NODE, each) for each in (self.failing_moves if kinds & {Kind.NO_NODE} else ())),
             *(Cost(Kind.NO_MOVE, each) for each in (self.impossible_moves if Kind.NO_MOVE in kinds else ())),
+            *(self._of_return if Kind.MOVES_BACK in kinds else ()),
             *(self._of_data if self.data_loss in kinds else ()),
             *(self._of_written_data if self._left_behind in kinds else ()),
             *(self._of_last_standby if kinds & {Kind.STRANDED, Kind.OTHERS_DOWN} else ()),
@@ -149,9 +150,17 @@ class Review:
         if not is_move or self.plan is None:
             return ()
         if (leaving := [goal for goal in self.goals if goal.want is Want.OFF_NODE]) and self.plan.lost(self.named):
-            return tuple(f"{goal.resource} cannot move, because no other node can run it now." for goal in leaving)
-        wanted = (goal for goal in self.goals if goal.want is Want.ON_NODE and not self.plan.steps)
-        return tuple(filter(None, (stays.why(self.after, goal) for goal in wanted)))
+            return tuple(map(stays.has_no_other_node, leaving))
+        return () if self.plan.steps else tuple(filter(None, (stays.why(self.after, goal) for goal in self._places)))
+
+    @property
+    def _places(self) -> list[Goal]:
+        return [goal for goal in self.goals if goal.want in (Want.ON_NODE, Want.OFF_NODE)]
+
+    @cached_property
+    def _of_return(self) -> tuple[Cost, ...]:
+        goals = self._places if self.command is not None and self.command.relocates and self.steps else ()
+        return tuple(Cost(Kind.MOVES_BACK, moves_back.why(self.before, self.after, goal)) for goal in goals)
 
     def refuse(self, kinds: frozenset[Kind]) -> None:
         """Raise `Refused` if there is a problem or a cost of these kinds."""

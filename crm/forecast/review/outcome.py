@@ -26,6 +26,7 @@ from crm.admin.verbs.problems import NOT_SO, VerbError
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import find, find_node, state_in
 from crm.admin.verbs.target import Target, read
+from crm.cib.records import passing_moves
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Health
@@ -38,10 +39,13 @@ from crm.health.status.services import MAX_NAMED, essentials, first_down, health
 from crm.policy.model import Bundle, Clone, ClusterState, FailedOp, Kind, Primitive, Resource, Role
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
+from crm.policy.schedule import ends_of_moves, schedule
 lazy from crm.forecast.review.command import Review
 
 AGENTS_S: Final = 60.0
 """Time for agents to elect a primary or to set an attribute, after the cluster has become idle."""
+REMOVAL_S: Final = 5.0
+"""Time for the DC to remove the constraint of a move that is over."""
 CRASHES: Final = 2
 """So many new failures on its node mean that a service does not stay up."""
 _UNSERVED: Final = (Health.DOWN, Health.BUSY)
@@ -99,6 +103,20 @@ def confirm(
             tell(f"warning: {each}")
     if looks[0].misses:
         raise Missed(looks[0].misses)
+
+
+def await_end_of_move(target: Target, resource: str) -> None:
+    """Wait until the DC has removed a move that is over. It does so a moment after it has become idle."""
+
+    def left() -> str:
+        cib = read(target)
+        if not any(each.resource == resource for each in passing_moves.read(cib)):
+            return ""
+        over = ends_of_moves(schedule(cib, int(time.time())), masked=True).over
+        return " ".join(each.constraint for each in over if each.resource == resource)
+
+    catching_up.wait(left, REMOVAL_S)
+    lifecycle.settle(target)
 
 
 def outages(target: Target) -> list[Finding]:

@@ -1,13 +1,15 @@
-"""Finds running services that no second node can take over, because of a forgotten ban or an old failure.
+"""Finds running services that no second node can take over, because of a constraint or an old failure.
 
-Such a service still runs, but stops at the next fault of its node. Nodes that are off or lost have notices of their
-own. If all other nodes are on standby, one notice covers all services.
+Such a service still runs, but stops at the next fault of its node. A constraint makes that a warning, because nothing
+else tells of it. Rules do not count: Vigil writes them for nodes that lack the software or the data. Nodes that are off
+or lost have notices of their own. If all other nodes are on standby, one notice covers all services.
 """
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from crm.admin.commands.resources import Cleanup, Clear
+from crm.admin.commands.values import DeleteConstraint
 from crm.admin.verbs.constraints.bans import read_bans
 from crm.admin.verbs.unmanaged import services_on
 from crm.cib.records import drills
@@ -18,8 +20,10 @@ from crm.health.row import Level
 from crm.health.status.model import Ban
 from crm.health.status.standby import command_to_end
 from crm.policy.failed_actions import finds_no_software
-from crm.policy.model import Clone, ClusterState, Group, Node, Primitive, Resource
+from crm.policy.model import INFINITY, Clone, ClusterState, Group, Node, Primitive, Resource
+from crm.policy.reasons.facts import BAN, PREFER
 from crm.policy.reasons.words import listed
+from crm.policy.values import parse_score
 
 MAX_NAMED: Final = 6
 """Maximum number of nodes that a notice names. The others are counted."""
@@ -63,8 +67,16 @@ def _last_node(state: ClusterState) -> Iterator[Finding]:
 def _bans(state: ClusterState) -> list[Ban]:
     every = read_bans(state.cib, state.now)
     passing = {each.get("id") for each in drills.constraints(state.cib)}
-    every = (ban for ban in every if ban.constraint not in passing)
+    every = (ban for ban in (*every, *_exclusions(state)) if ban.constraint not in passing and not ban.passing)
     return [ban for ban in every if not ban.prefers and not ban.expired and ban.role not in ("Unpromoted", "Slave")]
+
+
+def _exclusions(state: ClusterState) -> Iterator[Ban]:
+    """Yield the other locations that forbid one node. With `resource-discovery=never`, that node is no spare."""
+    for each in state.cib.iterfind("configuration/constraints/rsc_location[@rsc][@node]"):
+        identity, forbids = each.get("id", ""), parse_score(each.get("score")) == -INFINITY
+        if forbids and not identity.startswith((BAN, PREFER)) and each.get("resource-discovery") != "never":
+            yield Ban(identity, each.get("rsc", ""), each.get("node", ""), prefers=False, role=each.get("role", ""))
 
 
 def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Finding | None:
@@ -78,13 +90,14 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Finding |
     if len(places) != 1 or not all(leaf.active_nodes and leaf.pending_operation is None for leaf in serving):
         return None
     here = places.pop()
-    found = []
+    found, is_forbidden = [], False
     for node in state.nodes:
         if node is here or node.is_remote or node.is_guest:
             continue
         hindrance = _obstacle(rsc, leaves, node, bans) or _missing_software(state, leaves, node)
         if hindrance is not None:
             found.append(hindrance)
+            is_forbidden |= _forbidding(rsc, leaves, node, bans) is not None
         elif node.online and not (node.standby or node.maintenance or node.unclean or node.shutdown):
             return None
     if not found:
@@ -93,7 +106,7 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Finding |
     commands = dict.fromkeys(command for _, command in found)
     return Finding(
         Code.NO_SPARE_NODE,
-        Level.NOTICE,
+        Level.WARNING if is_forbidden else Level.NOTICE,
         rsc.id,
         f"{rsc.id} can run{' as primary' if promotable else ''} on {here.name} only: {reasons}.",
         Remedy(*commands),
@@ -112,16 +125,20 @@ def _missing_software(state: ClusterState, leaves: Sequence[Primitive], node: No
     return None
 
 
+def _forbidding(rsc: Resource, leaves: Sequence[Primitive], node: Node, bans: Sequence[Ban]) -> Ban | None:
+    names = {rsc.id, *(leaf.config_id for leaf in leaves)}
+    names |= {leaf.parent.id.partition(":")[0] for leaf in leaves if leaf.parent is not None}
+    return next((ban for ban in bans if ban.node.lower() == node.name.lower() and ban.resource in names), None)
+
+
 def _obstacle(rsc: Resource, leaves: Sequence[Primitive], node: Node, bans: Sequence[Ban]) -> tuple[str, Step] | None:
     """Return the ban or failure that keeps a service off a node, with the command that removes it, or None."""
-    names = {rsc.id, *(leaf.config_id for leaf in leaves)}
-    for ban in bans:
-        if ban.node == node.name and ban.resource in names:
-            maker = f" by {ban.owner}" if ban.owner else ""
-            return (
-                f"it was banned from {node.name}{maker}",
-                Step("To allow it there again", Clear(ban.resource)),
-            )
+    if (ban := _forbidding(rsc, leaves, node, bans)) is not None:
+        if not ban.constraint.startswith(f"{BAN}{ban.resource}-on-"):  # `Clear` would not find it.
+            step = Step("To allow it there", DeleteConstraint(ban.constraint))
+            return f"the constraint {ban.constraint} forbids {node.name}", step
+        maker = f" by {ban.owner}" if ban.owner else ""
+        return f"it was banned from {node.name}{maker}", Step("To allow it there again", Clear(ban.resource))
     for leaf in leaves:
         if leaf.fail_counts.get(node, 0) >= leaf.migration_threshold:
             step = Step("", Cleanup(leaf.config_id, node.name), condition=f"Once it is repaired on {node.name}")

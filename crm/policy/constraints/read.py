@@ -28,14 +28,15 @@ class Constraints:
     colocations: list[Colocation]
 
 
-def read_constraints(state: ClusterState) -> Constraints:
+def read_constraints(state: ClusterState, ignored: frozenset[str] = frozenset()) -> Constraints:
+    """Return the constraints. `ignored`: ids of locations that do not count."""
     references = Lookup(state)
     section = state.config.section("constraints")
     elements = [] if section is None else [element for element in section if isinstance(element.tag, str)]
     reader = LocationReader(state, references, state.operations.parameters, state.problems)
     reader.result.records.extend(health_locations(state))
     for element in elements:
-        if element.tag == "rsc_location":
+        if element.tag == "rsc_location" and element.get("id") not in ignored:
             reader.read(element)
     reader.read_ping_nodes()
     state.recheck_candidates += reader.result.recheck

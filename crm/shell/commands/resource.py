@@ -39,6 +39,7 @@ from crm.shell.status import lookup
 from crm.shell.value_commands import Values, run_attribute
 lazy from crm.admin.verbs import overview
 lazy from crm.admin.verbs.constraints import relations
+lazy from crm.forecast.review import outcome
 lazy from crm.policy import service_parts
 lazy from crm.policy.schedule import schedule
 lazy from crm.shell.status import show
@@ -222,12 +223,19 @@ def move(
 ) -> None:
     """Move a resource to a node, or away from its current node.
 
-    The move lasts for the given time, else for the property move-lifetime, else until: crm resource clear.
+    The move leaves no constraint behind. With a lifetime or the property move-lifetime, it binds the resource for that
+    time. With the lifetime forever, it does so until: crm resource clear.
     """
     shell = shell_of(context)
     node, lifetime, force = _node_and_lifetime(shell, [*(words or ()), *filter(None, (span, until_then))])
     moved = _placed(shell, commands.Move(resource, node or None, lifetime, promoted=promoted, force=force), wait=wait)
-    if node:
+    if moved.passing:
+        shell.say(f"{resource} is to {'run on' if node else 'leave'} {moved.node}")
+        if moved.until:
+            shell.warn(f"A node has an older Vigil. If that one is the DC, the move ends only at {moved.until}.")
+        elif (wait or shell.wait) and shell.session.live:
+            outcome.await_end_of_move(shell.session.target, moved.resource)
+    elif node:
         shell.say(f"{resource} is to run on {moved.node} {_until(moved, resource)}")
     else:
         shell.say(f"{resource} must not run on {moved.node}, where it was, {_until(moved, resource)}")

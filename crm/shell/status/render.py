@@ -334,6 +334,7 @@ def _ban(ban: Ban, style: Style) -> list[Text]:
     what = f"{ban.resource}{' (' + ban.role + ')' if ban.role not in ('', 'Started') else ''}"
     verb = "is to run on" if ban.prefers else "must not run on"
     until = f"until {ban.until}" if ban.until else "until it is cleared"
+    until = "as long as its move needs that" if ban.passing else until
     owner = f" (by {ban.owner})" if ban.owner else ""
     line = Text(f"  {style.glyphs.arrow} {what} {verb} {ban.node}, {until}{owner}")
     line.append(f"  {ban.constraint}", "dim")

@@ -175,6 +175,8 @@ def test_a_move_shows_its_plan_first_and_its_progress_afterwards(lab: LabCluster
     there = lab.other(before)
     page.get_by_role("link", name="mail", exact=True).click()
     page.get_by_label("to").select_option(there)
+    expect(page.locator("#move [name=lifetime]")).to_have_value("")
+    page.locator("#move [name=lifetime]").select_option("1h")
     page.get_by_role("button", name="Show the plan").click()
     expect(page.locator("#plan")).to_contain_text(f"mail moves {before} → {there}")
     expect(page.locator(".same")).to_contain_text(f"crm resource move mail {there} 1h")

@@ -196,7 +196,7 @@ class TestMariadb:
 
     def test_a_move_does_not_promote_its_node_with_old_data_after_a_crash(self, pair: Pair) -> None:
         other, preferred = pair.roles()
-        pair.sh(other, f"crm resource move dbs {preferred} --wait")
+        pair.sh(other, f"crm resource move dbs {preferred} forever --wait")
         assert pair.roles() == (preferred, other)
         pair.lab.ask("crash", node=preferred)
         pair.lab.wait(lambda: pair.is_primary(other), "the standby does not take over")

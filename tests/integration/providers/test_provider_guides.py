@@ -29,12 +29,11 @@ def site(request: pytest.FixtureRequest) -> Iterator[Rented]:
 
 def test_the_guide_leads_to_a_move_and_a_power_cut(site: Rented) -> None:
     assert "no real provider has been tried" in " ".join(site.said.lower().split())
-    move, clear, cut, status = site.steps[5]
+    move, cut, status = site.steps[5]
     site.recover()
     if site.lab.place("db-ip") != "n2":
         type_on(site.lab, "n1", "crm resource switchover db")
     type_on(site.lab, "n1", move)
-    type_on(site.lab, "n1", clear)
     site.judge("n2")
     site.recover()
     type_on(site.lab, "n1", cut)

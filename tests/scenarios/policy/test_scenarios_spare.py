@@ -45,7 +45,21 @@ def test_a_third_node_is_enough() -> None:
 
 def test_a_healthy_cluster_and_a_service_for_one_node_need_no_such_notice() -> None:
     assert said(cib(SHOP, nodes=2, active=RUNS)) == []
-    assert said(cib(primitive("web"), nodes=2, constraints=(location("web", "n2", "-INFINITY"),), active=RUNS)) == []
+    only_n1 = '<rsc_location id="only" rsc="web" node="n2" score="-INFINITY" resource-discovery="never"/>'
+    assert said(cib(primitive("web"), nodes=2, constraints=(only_n1,), active=RUNS)) == []
+
+
+@pytest.mark.parametrize(
+    ("constraint", "command"),
+    [
+        (ban("shop", "n2"), "crm resource clear shop"),
+        (ban("web", "n2"), "crm resource clear web"),
+        (location("web", "n2", "-INFINITY"), "crm configure delete web-on-n2--INFINITY"),
+    ],
+)
+def test_a_constraint_that_forbids_the_only_spare_is_a_warning(constraint: str, command: str) -> None:
+    (found,) = read(unpack(parsed(cib(SHOP, nodes=2, constraints=(constraint,), active=RUNS)), NOW))
+    assert found.severity == "warning" and found.remedy.endswith(command)
 
 
 def test_a_standby_of_the_only_other_node_gives_one_notice_for_all_services() -> None:

@@ -7,6 +7,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.dates import parse_date
+from crm.cib.records import passing_moves
 from crm.policy.reasons.facts import BAN, OWNER, PREFER
 
 
@@ -23,10 +24,13 @@ class Ban:
     role: str = ""
     owner: str = ""
     """The user who made it, and the node: `alice on n1`. Empty when that is not known."""
+    passing: bool = False
+    """The cluster ends it when the move is done, or when the service needs the node again."""
 
 
 def read_bans(cib: etree._Element, now: int) -> Iterator[Ban]:
     """Yield all moves and bans in document order."""
+    passing = {each.constraint for each in passing_moves.read(cib)}
     for constraint in xml.elements(xml.section(cib, "constraints"), "rsc_location"):
         identity = constraint.get("id", "")
         if not identity.startswith((PREFER, BAN)):
@@ -42,6 +46,7 @@ def read_bans(cib: etree._Element, now: int) -> Iterator[Ban]:
             end is not None and end <= now,
             constraint.get("role") or "",
             _owner_of(constraint),
+            identity in passing,
         )
 
 

@@ -1,4 +1,4 @@
-"""Move and ban resources with constraints, which last until they are cleared or their time ends.
+"""Move and ban resources with constraints, which last until the move is done, their time ends or they are cleared.
 
 Theory of operation. The constraints have the names of Pacemaker's (`cli-prefer-RSC`, `cli-ban-RSC-on-NODE`), so that
 Pacemaker's tools and ours can undo each other's moves. Each verb is one transaction, so there is always either the old
@@ -21,6 +21,7 @@ from crm.admin.verbs.values import CLIENT, base_name
 from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.dates import parse_date, show_utc
+from crm.cib.records import passing_moves
 from crm.cib.settings import Reader
 from crm.cib.states import State, state_of
 from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
@@ -34,6 +35,7 @@ class Moved:
     """Constraint that was made.
 
     `until`: its end in the form of the CIB, empty if it has none. `banned`: the node that a forced move also bans.
+    `passing`: the cluster ends it when the move is done.
     """
 
     id: str
@@ -41,6 +43,7 @@ class Moved:
     node: str
     until: str = ""
     banned: str = ""
+    passing: bool = False
 
 
 def move(
@@ -52,6 +55,7 @@ def move(
     promoted: bool = False,
     force: bool = False,
     may_stay: bool = False,
+    passing: bool = False,
 ) -> Moved:
     """Move a resource to a node. Without `node`, ban it from its current node.
 
@@ -59,32 +63,35 @@ def move(
     (several) if it is unclear from which node it should move.
     `force`: if the resource runs on exactly one other node, ban that node, too. `may_stay` does so only for a clone or
     bundle. During a live migration, a move to either end is accepted. It bans nothing, because that would restart the
-    resource.
+    resource. `passing`: the cluster removes the constraints when the move is over (`crm.policy.move_ends`).
     """
 
     def plan(cib: _Element) -> Moved:
         state, rsc = _meant(cib, resource, promoted)
+        mark = passing_moves.mark(state.now) if passing else ""
+        _remove(cib, *(each.constraint for each in passing_moves.read(cib) if each.resource == rsc.id))
         has_primary = isinstance(rsc, Clone) and bool(active_on(rsc, promoted=True))
         # Such an agent gives its standby no score, and can elect a node again on which only the role is banned.
         elects = any(elections.elects_late(data) for data in copies.read(state, rsc))
         if node is None:
             only_role = promoted or (has_primary and may_stay and not elects)
-            return _ban(cib, rsc, _where_it_is(rsc, promoted), until, only_role)
+            return _ban(cib, rsc, _where_it_is(rsc, promoted), until, only_role, mark)
         there = find_node(state, node).name
         active = active_on(rsc, promoted or has_primary)
         migrating = there in active and _is_migrating(cib, rsc)
         if there in active and not (force or may_stay or migrating):
             raise VerbError(errors.EXISTS, f"{rsc.id} runs on {there} already", subject="resource")
         _remove(cib, f"{PREFER}{rsc.id}", f"{BAN}{rsc.id}-on-{there}")
-        consents = _consents(state, rsc, there)
-        _constrain(cib, f"{PREFER}{rsc.id}", rsc.id, there, until, promoted or (has_primary and elects), consents)
+        words = _consents(state, rsc, there) + mark
+        _constrain(cib, f"{PREFER}{rsc.id}", rsc.id, there, until, promoted or (has_primary and elects), words)
         elsewhere = [name for name in active if name != there]
         bans = (force and not migrating) or (there in active and isinstance(rsc, Clone | Bundle) and not has_primary)
         banned = elsewhere[0] if bans and len(elsewhere) == 1 else ""
         if banned:
             _remove(cib, f"{BAN}{rsc.id}-on-{banned}")
-            _constrain(cib, f"{BAN}{rsc.id}-on-{banned}", rsc.id, banned, until, promoted or (has_primary and may_stay))
-        return Moved(f"{PREFER}{rsc.id}", rsc.id, there, until, banned)
+            only_role = promoted or (has_primary and may_stay)
+            _constrain(cib, f"{BAN}{rsc.id}-on-{banned}", rsc.id, banned, until, only_role, mark)
+        return Moved(f"{PREFER}{rsc.id}", rsc.id, there, until, banned, passing)
 
     return edit(target, plan, CLIENT)
 
@@ -110,14 +117,14 @@ def ban(target: Target, resource: str, node: str | None = None, *, until: str = 
     return edit(target, plan, CLIENT)
 
 
-def _ban(cib: _Element, rsc: Resource, node: str, until: str, promoted: bool) -> Moved:
+def _ban(cib: _Element, rsc: Resource, node: str, until: str, promoted: bool, mark: str = "") -> Moved:
     identity = f"{BAN}{rsc.id}-on-{node}"
     preferred = next((each for each in _locations(cib) if each.get("id") == f"{PREFER}{rsc.id}"), None)
     _remove(cib, identity)
     if preferred is not None and _names(preferred, node):
         _remove(cib, f"{PREFER}{rsc.id}")
-    _constrain(cib, identity, rsc.id, node, until, promoted)
-    return Moved(identity, rsc.id, node, until)
+    _constrain(cib, identity, rsc.id, node, until, promoted, mark)
+    return Moved(identity, rsc.id, node, until, passing=bool(mark))
 
 
 def clear(
@@ -234,25 +241,23 @@ def _where_it_is(rsc: Resource, promoted: bool) -> str:
 # --- constraints ------------------------------------------------------------------------------------------------------
 
 
-def _constrain(
-    cib: _Element, identity: str, rsc: str, node: str, until: str, promoted: bool, consents: str = ""
-) -> None:
+def _constrain(cib: _Element, identity: str, rsc: str, node: str, until: str, promoted: bool, words: str) -> None:
     """Create a location constraint.
 
-    With a lifetime or `consents` it has a rule. The rule's ids follow Pacemaker, which uses different ones for moves
-    and bans.
+    With a lifetime or `words` it has a rule, whose id ends with these words. Otherwise the rule's ids follow Pacemaker,
+    which uses different ones for moves and bans.
     """
     moves = identity.startswith(PREFER)
     score = "INFINITY" if moves else "-INFINITY"
     constraint = etree.SubElement(xml.ensure_section(cib, "constraints"), "rsc_location", id=identity, rsc=rsc)
     constraint.set("role", "Promoted" if promoted else "Started")
-    if not until and not consents:
+    if not until and not words:
         constraint.set("node", node)
         constraint.set("score", score)
         return
     names = {part: f"{PREFER}{part}-{rsc}" if moves else f"{identity}-{part}" for part in ("rule", "expr")}
     end = f"{PREFER}lifetime-end-{rsc}" if moves else f"{identity}-lifetime"
-    rule = etree.SubElement(constraint, "rule", {"id": names["rule"] + consents, "score": score, "boolean-op": "and"})
+    rule = etree.SubElement(constraint, "rule", {"id": names["rule"] + words, "score": score, "boolean-op": "and"})
     if promoted:
         rule.set("role", "Promoted")  # The role of a constraint does not apply to its rule.
     place = {"id": names["expr"], "attribute": "#uname", "operation": "eq", "value": node, "type": "string"}

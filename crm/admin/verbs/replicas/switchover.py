@@ -25,7 +25,7 @@ from crm.admin.verbs.constraints import moves
 from crm.admin.verbs.constraints.bans import read_bans
 from crm.admin.verbs.problems import NOT_SO, UNSAFE, VerbError
 from crm.admin.verbs.replicas import catching_up
-from crm.admin.verbs.replicas.catching_up import Tell, at_rest
+from crm.admin.verbs.replicas.catching_up import Change, Tell, at_rest
 from crm.admin.verbs.resources import find, find_node, state_in, state_of
 from crm.admin.verbs.target import Target, read
 from crm.cib.dates import show_utc
@@ -38,6 +38,7 @@ SWAP_S: Final = 300.0
 """Least time for the swap itself, and for the old primary to follow. The move ends after it."""
 _ELECTED: Final = 100
 """The promotion score that MariaDB's agent gives to the primary."""
+_KEEP_THEIR_SCORES: Final = (records.REDIS, records.MARIADB)
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +101,23 @@ def switch_over(target: Target, resource: str, node: str | None, limit_s: float,
     if left:
         raise VerbError(errors.TIMEOUT, f"after {swap_s:g} s: {left} {_whereabouts(state_of(target), switch)}")
     return switch
+
+
+def keep_successors(target: Target, cib: _Element, move: Change) -> None:
+    """Let the primaries that a move makes keep their role when the move ends. `cib`: before the move."""
+    state = state_in(cib)
+    if any(data.primaries and data.agent in _KEEP_THEIR_SCORES for data in copies.read(state)):
+        for switch in switches(state, at_rest(deepcopy(cib), move)):
+            switch.keep(target, state)
+
+
+def switches(before: ClusterState, after: ClusterState) -> list[Switch]:
+    """Return the changes of primaries between two states."""
+    found = []
+    for rsc in (each for each in before.resources if not each.removed):
+        old, new = (moves.active_on(find(each, rsc.id), promoted=True) for each in (before, after))
+        found += [Switch(rsc.id, tuple(old), node) for node in new if old and node not in old]
+    return found
 
 
 # --- before the swap --------------------------------------------------------------------------------------------------
@@ -168,7 +186,7 @@ def _obstacle(cib: _Element, state: ClusterState, switch: Switch) -> str:
     if not switch.is_done(at_rest(copy, lambda target: _assume_end(target, state, switch))):
         return (
             f"a constraint would bring the primary of {name} back from {node} at once. "
-            f"To override it until you clear the move:  crm resource move {name} {node} --promoted"
+            f"To hold it there all the same:  crm resource move {name} {node} --promoted"
         )
     return ""
 
@@ -181,6 +199,11 @@ def _lacking(state: ClusterState, switch: Switch) -> str:
 def _assume_end(copy: Target, state: ClusterState, switch: Switch) -> None:
     """End the move in a forecast, after the agents have given each node the attributes of its new role."""
     switch.end(copy)
+    assume_scores(copy, state, switch)
+
+
+def assume_scores(copy: Target, state: ClusterState, switch: Switch) -> None:
+    """Give each node of a forecast the attributes of its new role. `state`: before the roles changed."""
     lasting = _lasting_scores(state, switch)
     before, after = _promoted(state, switch), _promoted(state_of(copy), switch)
     for (name, old), (_, new) in zip(sorted(before - after), sorted(after - before), strict=False):
@@ -203,7 +226,7 @@ def _lasting_scores(state: ClusterState, switch: Switch) -> dict[str, str | None
     return {
         f"master-{data.name}": str(max(data.score(node) or 0 for node in data.running) or _ELECTED)
         for data in copies.read(state)
-        if data.clone.id == switch.resource and data.agent in (records.REDIS, records.MARIADB)
+        if data.clone.id == switch.resource and data.agent in _KEEP_THEIR_SCORES
     }
 
 

@@ -147,6 +147,11 @@ class Graph:
         return self.attributes.get("keep-stopped", "").split()
 
     @property
+    def ended_moves(self) -> list[str]:
+        """The XPaths of the constraints whose moves are over."""
+        return list(json.loads(self.attributes.get("ended-moves", "[]")))
+
+    @property
     def double_runs(self) -> dict[str, list[str]]:
         """The services that run on several nodes, with these nodes."""
         return dict(json.loads(self.attributes.get("double-runs", "{}")))

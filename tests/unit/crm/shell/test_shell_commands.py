@@ -333,7 +333,7 @@ def test_promote_and_demote(cib: Path) -> None:
 
 
 def test_move_makes_the_constraint_that_crm_resource_makes(cib: Path) -> None:
-    assert crm("resource move front n2") == 0
+    assert crm("resource move front n2 forever") == 0
     constraint = xml.load(cib).find(".//rsc_location")
     assert constraint is not None
     assert dict(constraint.attrib) == {

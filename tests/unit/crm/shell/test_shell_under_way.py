@@ -65,7 +65,7 @@ def test_a_move_back_is_a_second_live_migration(task: str, tmp_path: Path, monke
     before, path = moving(True, task), tmp_path / "cib.xml"
     path.write_text(xml.to_text(before))
     monkeypatch.setenv("CIB_file", str(path))
-    assert crm(["resource", "move", "vm", "n1"]) == 0
+    assert crm(["resource", "move", "vm", "n1", "forever"]) == 0
     made = [each for each in xml.parse(path.read_bytes()).iter("rsc_location") if each.get("id", "").startswith("cli-")]
     assert [(each.get("id"), each.get("node")) for each in made] == [("cli-prefer-vm", "n1")]
     found = after(before, lambda target: moves.move(target, "vm", "n1", may_stay=True))

@@ -105,8 +105,8 @@ def following(agent: str = MARIADB, text: str = "") -> Paper:
 # --- preferences ------------------------------------------------------------------------------------------------------
 
 PREFERENCES: dict[str, Callable[[Paper], None]] = {
-    "move of the role": lambda paper: paper.do(Move("datas", "n2", promoted=True)),
-    "move": lambda paper: paper.do(Move("datas", "n2")),
+    "move of the role": lambda paper: paper.do(Move("datas", "n2", "forever", promoted=True)),
+    "move": lambda paper: paper.do(Move("datas", "n2", "forever")),
     "move for an hour": lambda paper: paper.do(Move("datas", "n2", "1h", promoted=True)),
     "location": lambda paper: paper.load("location there datas role=Promoted 500: n2"),
 }

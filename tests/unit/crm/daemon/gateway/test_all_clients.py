@@ -11,7 +11,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -194,6 +194,14 @@ MOVE = Shared(
 BACK = Shared(
     resources.Move("db", "n1"), "resource move db n1", "crm_resource -M -r db -N n1", lambda c: c.move("db", "n1")
 )
+
+
+def forever(move: Shared) -> Shared:
+    """Return a move in the form in which all clients agree. Without a lifetime, only that of `crm_resource` lasts."""
+    value = replace(move.value, lifetime="forever")
+    return Shared(value, f"{move.words} forever", move.tool, lambda c: c.move("db", value.node, lifetime="forever"))
+
+
 BAN = Shared(
     resources.Ban("db", "n1"), "resource ban db n1", "crm_resource -B -r db -N n1", lambda c: c.ban("db", "n1")
 )
@@ -205,7 +213,7 @@ UNMANAGE = Shared(
 )
 CLEANUP = Shared(resources.Cleanup("db"), "resource cleanup db", "crm_resource -C -r db", lambda c: c.cleanup("db"))
 SHARED = (
-    *(MOVE, BAN, RESTART, STANDBY, FENCE, UNMANAGE, CLEANUP),
+    *(forever(MOVE), BAN, RESTART, STANDBY, FENCE, UNMANAGE, CLEANUP),
     Shared(
         resources.Ban("db", "n2", "1h"),
         "resource ban db n2 1h",
@@ -238,7 +246,7 @@ ROLES = (
 CASES = [
     *((state, each) for state in STATES if state not in ("default lifetime", "arriving") for each in SHARED),
     *(("standby behind", each) for each in ROLES),
-    *((state, BACK) for state in MIGRATIONS),
+    *((state, forever(BACK)) for state in MIGRATIONS),
 ]
 
 
@@ -393,6 +401,13 @@ def test_a_move_to_the_present_node_has_the_default_lifetime_and_an_owner(site: 
     assert send(site, client, BACK)[0]
     (now,), (later,) = (read_bans(site.document, int(time.time()) + ahead_s) for ahead_s in (0, 3700))
     assert (bool(now.owner), now.expired, later.expired) == (True, False, True)
+
+
+@pytest.mark.parametrize("client", [Client.SHELL_IN_SCRIPT, Client.CONSOLE, Client.CAREFUL_API])
+def test_a_move_without_a_lifetime_ends_by_itself(site: Site, client: Client) -> None:
+    site.begin("healthy")
+    assert send(site, client, BACK)[0]
+    assert [(each.passing, each.until) for each in read_bans(site.document, 0)] == [(True, "")]
 
 
 def test_crm_resource_moves_as_in_pacemaker(site: Site) -> None:

@@ -92,7 +92,7 @@ def test_neither_a_first_round_nor_a_member_without_checks_is_a_finding():
     "line",
     [
         "location only shop rule -inf: #uname ne n1",
-        "primitive db ocf:vigil:Dummy\nlocation only db -inf: n2\ncolocation near inf: shop db",
+        "primitive db ocf:vigil:Dummy\nlocation only db resource-discovery=never -inf: n2\ncolocation near inf: shop db",
         "rsc_defaults accepted-conditions=nodes-differ,path-missing",
         "rsc_defaults target-role=Stopped",
     ],

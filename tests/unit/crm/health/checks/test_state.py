@@ -214,7 +214,7 @@ def test_state_is_the_same_finding_after_a_move_and_has_its_command():
     here, there = finding(n1=result("/my data"), n2=result()), finding(n1=result(), n2=result("/my data"))
     assert here.id == there.id and "--source" not in there.remedy
     assert "crm protect shop --folder '/my data' --source n1" in here.remedy and f"accept {here.id}" in here.remedy
-    assert not problems(SHOP + "location only shop -inf: n2", n1=result("/my data"))
+    assert list(problems(SHOP + "location only shop -inf: n2", n1=result("/my data"))) == ["no-spare-node"]
 
 
 @pytest.mark.parametrize(("active", "spare", "warns"), [("b b", "b b", 0), ("b a", "a a", 0), ("b b", "a a", 1)])

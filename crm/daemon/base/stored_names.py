@@ -1,4 +1,4 @@
-"""Keeps the names of the remote machines in use on the disk (`crm.core.controller.remotes_in_use`)."""
+"""Keeps names of nodes on the disk for the controller, such as those of the remote machines in use."""
 
 import asyncio
 import logging
@@ -11,17 +11,17 @@ from agents.common.linux.durable import write_atomically
 from crm.daemon.base.tasks import Tasks
 
 RETRY_S: Final = 5.0
-_NAME: Final = re.compile(r"[^\W\d][\w.-]*")
-"""The id of a resource. Other text in a damaged file must not get into the CIB."""
+_NAME: Final = re.compile(r"\w[\w.-]*")
+"""The name of a node. Other text in a damaged file must not get into the CIB."""
 
 _log = logging.getLogger("vigil")
 
 
-class StoredRemotes:
+class StoredNames:
     """A file with one name in each line. A thread writes it, because the disk may hang."""
 
-    def __init__(self, state_dir: Path, tasks: Tasks) -> None:
-        self._path = state_dir / "remotes-in-use"
+    def __init__(self, path: Path, tasks: Tasks) -> None:
+        self._path = path
         self._tasks = tasks
         self._writing = asyncio.Lock()
         self.names = self._written = self._load()
@@ -32,7 +32,7 @@ class StoredRemotes:
         except FileNotFoundError:
             return frozenset()
         except (OSError, ValueError) as error:
-            _log.warning("%s cannot be read, so deleted remote nodes are unknown: %s", self._path, error)
+            _log.warning("%s cannot be read, so its nodes are forgotten: %s", self._path, error)
             return frozenset()
 
     def save(self, names: frozenset[str]) -> None:
