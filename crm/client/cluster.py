@@ -1,6 +1,7 @@
 """`Cluster`: the methods of the network API as typed Python functions."""
 
 from collections.abc import Iterator, Sequence
+from copy import copy
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Literal
@@ -26,7 +27,8 @@ class Cluster:
     `certificate`: a file from `crm cluster certificate USER`. The default is the file that `crm --host` uses.
     `timeout_s` limits each call, except `fence`, `wait` and the `watch` methods.
     `careful`: refuse each change that would cost quorum, data or a service, and raise ApiError (unsafe). Its items say
-    what the change would cost. Tickets are always changed.
+    what the change would cost. It does not apply to tickets. A change that can lose data or run something twice is
+    always refused, unless `accepting` names that risk.
 
     Methods that change something return warnings, for example that a change may be lost because there is no quorum.
     Every method raises ApiError with a `code` from agents.common.ipc.errors, such as `unavailable` if the node is lost.
@@ -44,6 +46,7 @@ class Cluster:
         self._channel, self.host = open_channel(names, credentials(None if certificate is None else Path(certificate)))
         self._timeout_s = timeout_s
         self._careful = careful
+        self._accept: tuple[str, ...] = ()
 
     def __enter__(self) -> Cluster:
         return self
@@ -56,6 +59,15 @@ class Cluster:
     def close(self) -> None:
         """Close the connection. This also ends `watch_status` and `watch_events`."""
         self._channel.close()
+
+    def accepting(self, *codes: str) -> Cluster:
+        """Return this connection for changes that accept these risks: `cluster.accepting("replica-behind").move("db")`.
+
+        The `element` of each item of a refusal has the code that it needs.
+        """
+        other = copy(self)
+        other._accept = (*self._accept, *codes)
+        return other
 
     # --- queries ------------------------------------------------------------------------------------------------------
 
@@ -105,7 +117,13 @@ class Cluster:
         Raise ApiError (conflict) if the configuration does not have the version `if_version` any more.
         """
         asked = pb.ChangeConfigurationRequest(
-            operation=operation, xml=xml, scope=scope, xpath=xpath, if_version=if_version, careful=self._careful
+            operation=operation,
+            xml=xml,
+            scope=scope,
+            xpath=xpath,
+            if_version=if_version,
+            careful=self._careful,
+            accept=self._accept,
         )
         done: pb.ChangeConfigurationResponse = self._call("ChangeConfiguration", asked, self._timeout_s)
         return done
@@ -140,6 +158,7 @@ class Cluster:
             action=pb.RESOURCE_ACTION_SWITCHOVER,
             node=to,
             careful=self._careful,
+            accept=self._accept,
             timeout_ms=int(timeout_s * 1000),
         )
         return list(self._call("ActOnResource", asked, 2 * timeout_s + SWITCHOVER_S).items)
@@ -179,7 +198,7 @@ class Cluster:
     def fence(self, node: str, action: Literal["reboot", "off"] = "reboot") -> Warnings:
         """Fence a node, and return when this is confirmed."""
         meant = pb.NODE_ACTION_FENCE_OFF if action == "off" else pb.NODE_ACTION_FENCE_REBOOT
-        asked = pb.ActOnNodeRequest(node=node, action=meant, careful=self._careful)
+        asked = pb.ActOnNodeRequest(node=node, action=meant, careful=self._careful, accept=self._accept)
         return list(self._call("ActOnNode", asked, None).items)
 
     def grant(self, ticket: str) -> Warnings:
@@ -208,18 +227,17 @@ class Cluster:
 
     def _resource(self, action: pb.ResourceAction, resource: str, node: str = "", lifetime: str = "") -> Warnings:
         asked = pb.ActOnResourceRequest(
-            resource=resource, action=action, node=node, lifetime=lifetime, careful=self._careful
+            resource=resource, action=action, node=node, lifetime=lifetime, careful=self._careful, accept=self._accept
         )
         return list(self._call("ActOnResource", asked, self._timeout_s).items)
 
     def _node(self, action: pb.NodeAction, node: str) -> Warnings:
-        asked = pb.ActOnNodeRequest(node=node, action=action, careful=self._careful)
+        asked = pb.ActOnNodeRequest(node=node, action=action, careful=self._careful, accept=self._accept)
         return list(self._call("ActOnNode", asked, self._timeout_s).items)
 
     def _ticket(self, action: pb.TicketAction, ticket: str) -> Warnings:
-        return list(
-            self._call("ActOnTicket", pb.ActOnTicketRequest(ticket=ticket, action=action), self._timeout_s).items
-        )
+        asked = pb.ActOnTicketRequest(ticket=ticket, action=action, accept=self._accept)
+        return list(self._call("ActOnTicket", asked, self._timeout_s).items)
 
     def _call(self, name: str, asked: Any, timeout_s: float | None) -> Any:
         try:

@@ -248,12 +248,12 @@ class Pages:
             raise ApiError(errors.BAD_REQUEST, f"type {command.about} to confirm")
         if command.checked and form.get("checked") != "yes":
             raise ApiError(errors.BAD_REQUEST, "confirm in the plan that you have checked this. Nothing was changed")
-        lose = form.get("lose") == "yes"
+        lose, accept = form.get("lose") == "yes", [str(each) for each in form.getall("accept", ())]
         job = await self._console.jobs.begin(
             visitor.session,
             visitor.name,
             command.title,
-            lambda target: command.begin(target, visitor.name, lose=lose),
+            lambda target: command.begin(target, visitor.name, lose=lose, accept=accept),
             command.about,
             str(form.get("reason", "")),
             str(form.get("plan", "")),

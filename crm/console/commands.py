@@ -6,7 +6,7 @@ agrees. So users learn the commands from the console, and each proposal of `crm 
 """
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -17,6 +17,7 @@ from crm.admin.commands.catalogue import FORMS
 from crm.admin.commands.costs import NOT_FORCED, Client, Refused, Stance, sentences
 from crm.admin.commands.forms import Form
 from crm.admin.commands.resources import Placement
+from crm.admin.commands.risks import read_codes
 from crm.admin.commands.values import SetValue
 from crm.admin.verbs.target import Target
 from crm.console.jobs import Awaited
@@ -89,19 +90,23 @@ class Command:
             raise self._explained(refused) from None
         return found
 
-    def run(self, target: Target, user: str, *, lose: bool = False) -> object:
-        """Run the command, or raise ApiError. `lose`: the user has agreed to the costs that the console asks about."""
-        accepted = Client.CONSOLE.tolerated | (Client.CONSOLE.kinds(Stance.ASKS) if lose else frozenset())
+    def run(self, target: Target, user: str, *, lose: bool = False, accept: Collection[str] = ()) -> object:
+        """Run the command, or raise ApiError.
+
+        `lose`: the user has agreed to the costs that the console asks about. `accept`: the codes of accepted risks.
+        """
+        asked = Client.CONSOLE.kinds(Stance.ASKS) if lose else frozenset()
+        accepted = read_codes(accept) | Client.CONSOLE.tolerated | asked
         author = command.Author(PROGRAM, f"{user} via the {PROGRAM}")
         try:
             return apply(self.permitted(), target, accepted, author)
         except Refused as refused:
             raise self._explained(refused) from None
 
-    def begin(self, target: Target, user: str, *, lose: bool = False) -> Awaited | None:
+    def begin(self, target: Target, user: str, *, lose: bool = False, accept: Collection[str] = ()) -> Awaited | None:
         """Do the same for a job. Return what it has to judge later; None if the command has waited itself."""
         change = None if self.value.waits else fresh_review(self.permitted(), target, measure=False)
-        self.run(target, user, lose=lose)
+        self.run(target, user, lose=lose, accept=accept)
         return Awaited(change) if change else None
 
     def _explained(self, refused: Refused) -> ApiError:

@@ -8,7 +8,7 @@ accepts a draft if the configuration has not changed since the check.
 
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -19,6 +19,7 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.types import AgentError, AgentId
 from crm.admin.commands.costs import Client, Kind, Stance, sentences
+from crm.admin.commands.risks import Risk, record, without_stored
 from crm.admin.editing import difference, edited_text
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.edited_text import EditConflictError
@@ -92,19 +93,22 @@ class Examined:
     digest: str
     wanted: _Element
     lost: str = ""
-    """Warning about data that a standby lacks, if it would replace its primary; "" if there is none."""
+    """The costs that the console asks about; "" if there are none."""
     conflict: EditConflictError | None = None
     problems: Mapping[str, str] = frozendict()
     """The errors in the fields of a form, by their names."""
     work: Work | None = None
     """What a wizard does on the nodes before the commit."""
+    risks: tuple[Risk, ...] = ()
+    """What the user has to accept by name."""
 
     @property
     def effects(self) -> frozenset[str]:
         """A fingerprint of each step, action and question. They may change with the state of the cluster."""
         steps = self.plan.steps if self.plan else ()
         work = self.work.terms if self.work else ()
-        return frozenset(xml.digest(repr(each).encode())[:16] for each in (*steps, *work))
+        named = ((each.code, each.subject, each.findings) for each in self.risks)
+        return frozenset(xml.digest(repr(each).encode())[:16] for each in (*steps, *work, *named))
 
     @property
     def on_nodes(self) -> Work | None:
@@ -183,7 +187,9 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])
     found = plan.Plan((), ()) if wrong else review.plan
     lost = "" if wrong else sentences(review.costs(Client.CONSOLE.kinds(Stance.ASKS)))
-    return Examined(wrong, warnings, lines, found, digest, configuration.root, lost, work=work)
+    of_edit = () if wrong else (each for each in review.risks() if not (work and each.code in work.meant))
+    named = (*without_stored(work.risks if work else (), cib), *of_edit)
+    return Examined(wrong, warnings, lines, found, digest, configuration.root, lost, work=work, risks=named)
 
 
 def short_command(draft: Draft) -> str:
@@ -211,13 +217,15 @@ def commit(
     digest: str,
     *,
     lose: bool = False,
+    accept: Collection[str] = (),
     found: Examined | None = None,
     tell: Tell = lambda _: None,
 ) -> Report | None:
     """Replace the configuration by a draft. Return the report of its work on the nodes.
 
     Raise ApiError (conflict) if somebody has changed the configuration since the draft was checked. `lose`: the user
-    has agreed to lose data that a standby lacks. `found`: the result of `examine`, if the caller has it.
+    has agreed to the costs that the console asks about. `accept`: the codes of accepted risks. `found`: the result of
+    `examine`, if the caller has it.
     """
     found = found or examine(target, cib, draft)
     if found.digest != digest:
@@ -225,9 +233,12 @@ def commit(
         raise ApiError(errors.CONFLICT, text)
     if found.errors:
         raise ApiError(errors.INVALID, found.errors[0])
-    if found.lost and not lose:
-        raise ApiError(errors.CONFLICT, f"{found.lost} Nothing was changed: look at the plan again, and agree there")
+    lacking = (each.text for each in found.risks if each.code not in accept)
+    if told := " ".join((*lacking, "" if lose else found.lost)).strip():
+        raise ApiError(errors.CONFLICT, f"{told} Nothing was changed: look at the plan again, and agree there")
     if found.on_nodes:
+        record(target, found.risks, CLIENT)
         return found.on_nodes.perform(target, CLIENT, tell)
     conditional_commit(partial(target.call, "cib.apply", client=CLIENT), cib, found.wanted)
+    record(target, found.risks, CLIENT)  # An earlier entry would be a conflict for this commit.
     return None

@@ -16,14 +16,16 @@ from typing import Final
 
 from lxml import etree
 
+from crm.admin.commands import risks
 from crm.admin.commands.command import Author, Command
-from crm.admin.commands.costs import EVERYTHING, NOT_FORCED, PROBLEMS, Client, Kind, Problem, Stance, sentences
+from crm.admin.commands.costs import EVERYTHING, NOT_FORCED, PROBLEMS, UNNAMED, Client, Kind, Problem, Stance, sentences
 from crm.admin.editing.configuration import Configuration, ConfigurationError
 from crm.admin.verbs import ended_restarts
 from crm.admin.verbs.commit_check import check_commit
 from crm.cib.report import Severity
 from crm.forecast.review.apply import apply, fresh_review
 from crm.shell import commit as committing
+from crm.shell import named_risks
 from crm.shell.reading import current, shell_error
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
@@ -77,9 +79,8 @@ def change[T](
 
 def carry_out[T](shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
     """Review a command, get the user's consent, and apply it. `change` explains the options."""
-    measure = not (shell.preview or shell.force)
     found = fresh_review(
-        command, shell.session.target, thorough=safe or shell.preview, measure=measure, tell=shell.warn
+        command, shell.session.target, thorough=safe or shell.preview, measure=measures(shell), tell=shell.warn
     )
     judge(shell, found.problems(), force=shell.force)
     accepted = consent(shell, found, safe=safe, live=shell.session.live)
@@ -93,6 +94,11 @@ def carry_out[T](shell: Shell, command: Command[T], *, safe: bool = False, wait:
     else:
         await_outcome(shell, found, wait=wait)
     return result
+
+
+def measures(shell: Shell) -> bool:
+    """Return whether a command gives the standbys time to catch up. A person who accepts their loss does not wait."""
+    return not shell.preview and risks.RiskCode.REPLICA_BEHIND not in shell.accepted
 
 
 def await_outcome(shell: Shell, found: Review, *, wait: bool = False) -> None:
@@ -120,7 +126,7 @@ def dry_run(shell: Shell, configuration: Configuration) -> None:
         check_commit(shell.session, found.before, found.after)
         tell_steps(shell, found)
         _tell_no_effect(shell, found)
-        _weigh(shell, found, ask=False)
+        _weigh(shell, found, ask=False, dry=True)
 
 
 def _check(shell: Shell, configuration: Configuration, *, force: bool) -> None:
@@ -164,10 +170,12 @@ def tell_consequences(
     cluster = shell.session if live else None
     found = Review(base, root, tuple(named), thorough=safe or shell.preview, cluster=cluster)
     consent(shell, found, safe=safe, live=live)
+    if live:
+        risks.record(shell.session.target, found.risks())
 
 
-def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = True, ask: bool = True) -> frozenset[Kind]:
-    """Print a review, and return the kinds of costs that the user accepts. Raise ShellError if there are others.
+def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = True, ask: bool = True) -> frozenset[str]:
+    """Print a review, and return what the user accepts, for `apply`. Raise ShellError if there are other costs.
 
     A preview ends here. `safe`: accept no disturbance of others. `live`: false for a file, whose changes cost nothing.
     `ask`: false if the caller has a question of its own.
@@ -181,7 +189,7 @@ def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = Tru
         _preview(shell, found, live=live)
     elif live:
         tell_steps(shell, found)
-    accepted = _weigh(shell, found, ask=ask and not shell.preview) if live else EVERYTHING
+    accepted: frozenset[str] = _weigh(shell, found, ask=ask and not shell.preview) if live else EVERYTHING
     if shell.preview:
         raise Done
     return accepted - {Kind.OTHERS} if safe else accepted
@@ -213,8 +221,8 @@ def tell_steps(shell: Shell, found: Review) -> None:
         shell.warn(line)
 
 
-def _weigh(shell: Shell, found: Review, *, ask: bool) -> frozenset[Kind]:
-    """Treat the costs as the table says. Return the accepted kinds. Without `ask`, a question becomes a warning.
+def _weigh(shell: Shell, found: Review, *, ask: bool, dry: bool = False) -> frozenset[str]:
+    """Treat the costs as the table says. Return what is accepted. Without `ask`, a question becomes a warning.
 
     The problems count as accepted, because `judge` has treated them.
     """
@@ -222,16 +230,20 @@ def _weigh(shell: Shell, found: Review, *, ask: bool) -> frozenset[Kind]:
     for each in found.costs(client.kinds(Stance.WARNS)):
         shell.warn(each.text)
     open_costs = found.costs(client.kinds(Stance.ASKS, Stance.REFUSES))
+    codes = named_risks.require(shell, found.risks(), asks=bool(open_costs), dry=dry)
     if shell.force or (client is Client.SHELL and not ask):
         for each in open_costs:
             shell.warn(f"warning: {each.text}")
     elif open_costs and not shell.confirm(f"{sentences(open_costs)} Go on?"):
         raise ShellError("nothing was changed")
-    return EVERYTHING if shell.force else client.tolerated | PROBLEMS | {each.kind for each in open_costs}
+    return codes | (UNNAMED if shell.force else client.tolerated | PROBLEMS | {each.kind for each in open_costs})
 
 
 def grave(found: Review) -> str:
-    """Return the costs for which a script needs --force, for a command that puts them into its own question."""
+    """Return the costs for which a script needs --force, for a command that puts them into its own question.
+
+    That command first calls `named_risks.require`.
+    """
     return sentences(found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)))
 
 
@@ -280,8 +292,8 @@ def _refuse_emptying(found: Sequence[Problem]) -> None:
 
 def _warn(shell: Shell, found: Sequence[Problem]) -> None:
     # Many small warnings must not push a risk out of the list.
-    for risks in (False, True):
-        for line in lines_of([each for each in found if (each.kind is Kind.RISK) is risks]):
+    for is_risk in (False, True):
+        for line in lines_of([each for each in found if (each.kind is Kind.RISK) is is_risk]):
             shell.warn(line)
 
 

@@ -12,7 +12,6 @@ from typing import ClassVar, Final
 
 from agents.common.secrecy import covered
 from crm.admin.commands import risks
-from crm.admin.commands.command import Author
 from crm.admin.commands.costs import Problem
 from crm.admin.editing import difference
 from crm.admin.editing.configuration import Configuration
@@ -112,7 +111,7 @@ def carry_out(dialog: Dialog, plan: Planner, *, as_json: bool = False) -> Work:
             _preview(dialog, found)
         else:
             found = _agree(dialog, plan, found)
-            risks.record(shell.live, found.open_risks, Author())
+            risks.record(shell.live, found.open_risks)
             report = _perform(dialog, found.work)
             dialog.report(report)
     if as_json:
@@ -145,7 +144,7 @@ def _review(shell: Shell, plan: Planner, judged: Collection[Problem] = ()) -> _R
 def _preview(dialog: Dialog, found: _Reviewed) -> None:
     for line in found.difference:
         dialog.shell.say(line)
-    named_risks.require(dialog.shell, found.open_risks, found.work.line)
+    named_risks.require(dialog.shell, found.open_risks)
     if found.work.edit:
         with suppress(Done):
             _consent(dialog, found)
@@ -154,7 +153,7 @@ def _preview(dialog: Dialog, found: _Reviewed) -> None:
 def _agree(dialog: Dialog, plan: Planner, found: _Reviewed) -> _Reviewed:
     """Ask the user, and return the plan to carry out. The nodes may change while a question is open."""
     shell, answers = dialog.shell, dialog.shell.answers
-    named_risks.require(shell, found.open_risks, found.work.line)
+    named_risks.require(shell, found.open_risks, asks=bool(found.work.questions))
     dialog.ask(found.work)
     _consent(dialog, found)
     if shell.answers == answers:
@@ -171,7 +170,7 @@ def _consent(dialog: Dialog, found: _Reviewed) -> None:
     tops = (each for each in cib.iterfind("configuration/resources/*") if each.get("id") == name)
     members = (member.get("id", "") for top in tops for member in top.iter("primitive"))
     planned = service_parts.outside(found.configuration.root, (name,))
-    with dialog.shell.forcing(not dialog.asks_about_edit):
+    with dialog.shell.forcing(not dialog.asks_about_edit), dialog.shell.accepting(found.work.meant):
         changes.tell_plan(dialog.shell, found.configuration, named=(name, *members, *planned))
 
 

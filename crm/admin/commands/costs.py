@@ -4,11 +4,12 @@
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, StrEnum
 from typing import Any, Final
 
 from agents.common.ipc.errors import ApiError, ErrorItem
+from crm.admin.commands.risks import Risk, codes_of
 from crm.admin.verbs.problems import UNSAFE
 from crm.cib.report import Severity
 
@@ -19,11 +20,15 @@ class Kind(StrEnum):
     DATA = "data"
     """A standby is promoted although it lacks data."""
     DATA_BY_CLEANUP = "data-by-cleanup"
-    """The same after a clean-up. Agents and timers clean up unattended, and cannot answer a refusal."""
+    """The same after a clean-up. Agents and timers clean up unattended (`crm.shell.tools.confirmation`)."""
+    UNLOGGED = "unlogged"
+    """A planned switch of PostgreSQL empties its unlogged tables."""
     LEFT_BEHIND = "left-behind"
     """A service moves without data that it has written."""
     LEFT_AT_SHUTDOWN = "left-at-shutdown"
-    """The same because its node shuts down, which nothing may hold up."""
+    """One of these two because the node shuts down, which nothing may hold up."""
+    UNOBSERVED = "unobserved"
+    """A service moves, and its node cannot tell what it has written. A guess refuses nothing."""
     LONG_WRITE = "long-write"
     """A switchover ends a write that has been open for long, and its work is rolled back."""
     QUORUM = "quorum"
@@ -74,6 +79,12 @@ class Cost:
 
     kind: Kind
     text: str
+    risk: Risk | None = field(default=None, kw_only=True)
+    """Its name, for the kinds in `NAMED`."""
+
+    @classmethod
+    def named(cls, kind: Kind, risk: Risk) -> Cost:
+        return cls(kind, risk.text, risk=risk)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,10 +113,13 @@ class Stance(StrEnum):
     WARNS = "warns"
     ASKS = "asks"
     REFUSES = "refuses"
+    BY_NAME = "by name"
 
 
 class Client(Enum):
-    """A column of `TABLE`. `--force` accepts all but `NOT_FORCED`, and the network API without `careful` all."""
+    """A column of `TABLE`. `--force` and the network API without `careful` accept `UNNAMED`, with `NOT_FORCED` as the
+    exception in the shell.
+    """
 
     SHELL = 0
     SHELL_IN_SCRIPT = 1
@@ -124,15 +138,17 @@ class Client(Enum):
         return self.kinds(Stance.SILENT, Stance.WARNS)
 
 
-_, _W, _A, _R = Stance.SILENT, Stance.WARNS, Stance.ASKS, Stance.REFUSES
+_, _W, _A, _R, _N = Stance.SILENT, Stance.WARNS, Stance.ASKS, Stance.REFUSES, Stance.BY_NAME
 # fmt: off
 TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     #                     shell script tool script console API
-    Kind.TWO_WRITERS:     (_A,   _R,   _R,   _R,   _R,    _R),
-    Kind.DATA:            (_A,   _R,   _A,   _R,   _A,    _R),
-    Kind.DATA_BY_CLEANUP: (_A,   _W,   _A,   _,    _A,    _R),
-    Kind.LEFT_BEHIND:     (_A,   _W,   _A,   _,    _A,    _W),
+    Kind.TWO_WRITERS:     (_N,   _N,   _N,   _N,   _N,    _N),
+    Kind.DATA:            (_N,   _N,   _N,   _N,   _N,    _N),
+    Kind.DATA_BY_CLEANUP: (_N,   _N,   _N,   _N,   _N,    _N),
+    Kind.UNLOGGED:        (_N,   _N,   _N,   _N,   _N,    _N),
+    Kind.LEFT_BEHIND:     (_N,   _N,   _N,   _N,   _N,    _N),
     Kind.LEFT_AT_SHUTDOWN: (_W,  _W,   _,    _,    _W,    _W),
+    Kind.UNOBSERVED:      (_A,   _W,   _A,   _,    _A,    _W),
     Kind.LONG_WRITE:      (_A,   _R,   _A,   _,    _A,    _R),
     Kind.QUORUM:          (_A,   _R,   _A,   _,    _W,    _R),
     Kind.STRANDED:        (_A,   _R,   _A,   _,    _W,    _R),
@@ -157,6 +173,9 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
 }
 # fmt: on
 EVERYTHING: Final = frozenset(Kind)
+NAMED: Final = Client.SHELL.kinds(Stance.BY_NAME)
+"""The kinds that lose acknowledged data or run something twice. Each such cost has a `risk`."""
+UNNAMED: Final = EVERYTHING - NAMED
 PROBLEMS: Final = frozenset((Kind.INVALID, Kind.EMPTIED, Kind.MISTAKE, Kind.DOUBT, Kind.RISK, Kind.NO_EFFECT))
 """The kinds of a `Problem`. They do not depend on what runs where."""
 NOT_FORCED: Final = frozenset((Kind.INVALID, Kind.EMPTIED))
@@ -167,11 +186,15 @@ def sentences(costs: Iterable[Cost]) -> str:
     return " ".join(f"{each.text.rstrip('.')}." if isinstance(each, Problem) else each.text for each in costs)
 
 
+def risks_of(costs: Iterable[Cost]) -> tuple[Risk, ...]:
+    return tuple(each.risk for each in costs if each.risk)
+
+
 def as_items(costs: Iterable[Cost]) -> list[ErrorItem]:
     return [
         ErrorItem("warning", each.code, each.element, each.message)
         if isinstance(each, Problem)
-        else ErrorItem("warning", UNSAFE, "", each.text)
+        else ErrorItem("warning", UNSAFE, each.risk.code if each.risk else "", each.text)
         for each in costs
     ]
 
@@ -180,5 +203,7 @@ class Refused(ApiError):
     """Raised when a command has costs that were not accepted."""
 
     def __init__(self, costs: tuple[Cost, ...]) -> None:
-        super().__init__(UNSAFE, f"nothing was changed. {sentences(costs)}", as_items(costs))
+        self.risks = risks_of(costs)
+        way = f" Only its name accepts such a risk: {', '.join(codes_of(self.risks))}." if self.risks else ""
+        super().__init__(UNSAFE, f"nothing was changed. {sentences(costs)}{way}", as_items(costs))
         self.costs = costs

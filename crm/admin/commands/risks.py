@@ -7,13 +7,15 @@ other risk is a single loss. Its acceptance holds for one command, and only the 
 
 import time
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 
 from lxml.etree import _Element
 
+from agents.common.foreign_text import printable
+from agents.common.ipc.client import MAX_REASON
 from agents.common.ipc.errors import BAD_REQUEST, ApiError
-from crm.admin.commands.command import Author
 from crm.admin.verbs.target import Target, edit
 from crm.cib.records import acceptances
 
@@ -21,9 +23,12 @@ from crm.cib.records import acceptances
 class RiskCode(StrEnum):
     """The codes of `crm.health.codes` that `--accept` takes."""
 
+    DURABILITY_LOWERED = "durability-lowered"
     FENCING_DISABLED = "fencing-disabled"
     MULTIPLE_ACTIVE = "multiple-active"
+    REPLICA_BANNED = "replica-banned"
     REPLICA_BEHIND = "replica-behind"
+    REPLICA_UNKNOWN = "replica-unknown"
     STATE_LEFT_BEHIND = "state-left-behind"
     STORE_IN_MIRROR = "store-in-mirror"
 
@@ -55,18 +60,32 @@ def codes_of(risks: Iterable[Risk]) -> list[str]:
     return list(dict.fromkeys(str(each.code) for each in risks))
 
 
+def options_for(risks: Iterable[Risk]) -> list[str]:
+    return [word for code in codes_of(risks) for word in ("--accept", code)]
+
+
+def advice(risks: Iterable[Risk], again: str) -> tuple[str, ...]:
+    """Return the lines of a refusal: first the safe commands, then `again`, which accepts the risks."""
+    ways = dict.fromkeys(each.safe or f"crm help {each.code}" for each in risks)
+    return (*(f"The safe way:  {each}" for each in ways), f"To accept the risk:  {again}")
+
+
 def without_stored(risks: Collection[Risk], cib: _Element) -> tuple[Risk, ...]:
     """Return the risks that no stored acceptance covers."""
     stored = acceptances.read(cib, int(time.time())).keys() if risks else set()
     return tuple(each for each in risks if not (each.findings and stored >= set(each.findings)))
 
 
-def record(target: Target, risks: Collection[Risk], author: Author) -> None:
-    """Store the acceptance of the lasting risks."""
+def record(target: Target, risks: Collection[Risk], client: str = "crm") -> None:
+    """Store the acceptance of the lasting risks, and tell the events of all. The daemon adds the user's name."""
 
     def store(cib: _Element) -> None:
         for finding in lasting:
             acceptances.put(cib, finding, acceptances.FOREVER, int(time.time()))
 
     if lasting := [finding for each in risks for finding in each.findings]:
-        edit(target, store, author.program)
+        edit(target, store, client)
+    for each in risks:
+        with suppress(ApiError):  # A user with limited rights may make the change, but no entry.
+            text = printable(" ".join(f"accepted the risk {each.code}: {each.text}".split()))
+            target.call("events.request", text=text[:MAX_REASON])

@@ -13,8 +13,9 @@ from crm.admin.commands.goals import Goal, Want
 from crm.admin.commands.resources import OnResource
 from crm.admin.verbs.target import Target
 from crm.policy.replicas.records import PGSQL
+lazy from crm.admin.commands import promotions
 lazy from crm.admin.verbs.documents import DocumentTarget
-lazy from crm.admin.verbs.replicas import catching_up, data_loss, databases
+lazy from crm.admin.verbs.replicas import catching_up, databases
 lazy from crm.admin.verbs.replicas.switchover import Switch, planned, switch_over
 
 LIMIT_S: Final = 60
@@ -52,7 +53,7 @@ class Switchover(OnResource["Switch"]):
     def own_costs(self, cib: _Element) -> Iterator[Cost]:
         for data, nodes in catching_up.successors(cib, self.assume):
             unmeasured = (node for node in nodes if data.on(node).unmeasured)
-            yield from (Cost(Kind.DATA, data_loss.of_promotion(data, node)) for node in unmeasured)
+            yield from (Cost.named(Kind.DATA, promotions.lacking_data(data, node)) for node in unmeasured)
             if data.agent == PGSQL:
                 locked = f"{PGSQL} does not let the old primary follow until you replace its data"
                 yield Cost(Kind.UNPROTECTED, f"{data.clone.id}: {locked} (crm help recipes/postgresql-debian-agents).")

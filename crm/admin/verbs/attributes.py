@@ -159,7 +159,7 @@ def put(target: Target, place: Place, value: str) -> None:
         # Only these options need the policy engine, and agents set many others.
         from crm.admin.verbs.edit_costs.safeguards import refuse_harm
 
-        command = f"crm --force configure property {place.name}={value}"
+        command = f"crm configure property {place.name}={value} --accept multiple-active"
         refuse_harm(target, lambda copy: put(copy, place, value), command)
     place = _found(target, place)
     found = place.selection().to_change(target, place.name)

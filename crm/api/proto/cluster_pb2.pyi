@@ -287,20 +287,22 @@ class Configuration(_message.Message):
     def __init__(self, xml: _Optional[str] = ..., version: _Optional[str] = ...) -> None: ...
 
 class ChangeConfigurationRequest(_message.Message):
-    __slots__ = ("operation", "xml", "scope", "xpath", "if_version", "careful")
+    __slots__ = ("operation", "xml", "scope", "xpath", "if_version", "careful", "accept")
     OPERATION_FIELD_NUMBER: _ClassVar[int]
     XML_FIELD_NUMBER: _ClassVar[int]
     SCOPE_FIELD_NUMBER: _ClassVar[int]
     XPATH_FIELD_NUMBER: _ClassVar[int]
     IF_VERSION_FIELD_NUMBER: _ClassVar[int]
     CAREFUL_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_FIELD_NUMBER: _ClassVar[int]
     operation: str
     xml: str
     scope: str
     xpath: str
     if_version: str
     careful: bool
-    def __init__(self, operation: _Optional[str] = ..., xml: _Optional[str] = ..., scope: _Optional[str] = ..., xpath: _Optional[str] = ..., if_version: _Optional[str] = ..., careful: _Optional[bool] = ...) -> None: ...
+    accept: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, operation: _Optional[str] = ..., xml: _Optional[str] = ..., scope: _Optional[str] = ..., xpath: _Optional[str] = ..., if_version: _Optional[str] = ..., careful: _Optional[bool] = ..., accept: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ChangeConfigurationResponse(_message.Message):
     __slots__ = ("version", "items")
@@ -311,20 +313,22 @@ class ChangeConfigurationResponse(_message.Message):
     def __init__(self, version: _Optional[str] = ..., items: _Optional[_Iterable[_Union[ErrorItem, _Mapping]]] = ...) -> None: ...
 
 class ActOnResourceRequest(_message.Message):
-    __slots__ = ("resource", "action", "node", "lifetime", "careful", "timeout_ms")
+    __slots__ = ("resource", "action", "node", "lifetime", "careful", "timeout_ms", "accept")
     RESOURCE_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     LIFETIME_FIELD_NUMBER: _ClassVar[int]
     CAREFUL_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_FIELD_NUMBER: _ClassVar[int]
     resource: str
     action: ResourceAction
     node: str
     lifetime: str
     careful: bool
     timeout_ms: int
-    def __init__(self, resource: _Optional[str] = ..., action: _Optional[_Union[ResourceAction, str]] = ..., node: _Optional[str] = ..., lifetime: _Optional[str] = ..., careful: _Optional[bool] = ..., timeout_ms: _Optional[int] = ...) -> None: ...
+    accept: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, resource: _Optional[str] = ..., action: _Optional[_Union[ResourceAction, str]] = ..., node: _Optional[str] = ..., lifetime: _Optional[str] = ..., careful: _Optional[bool] = ..., timeout_ms: _Optional[int] = ..., accept: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ActOnResourceResponse(_message.Message):
     __slots__ = ("items",)
@@ -333,14 +337,16 @@ class ActOnResourceResponse(_message.Message):
     def __init__(self, items: _Optional[_Iterable[_Union[ErrorItem, _Mapping]]] = ...) -> None: ...
 
 class ActOnNodeRequest(_message.Message):
-    __slots__ = ("node", "action", "careful")
+    __slots__ = ("node", "action", "careful", "accept")
     NODE_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     CAREFUL_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_FIELD_NUMBER: _ClassVar[int]
     node: str
     action: NodeAction
     careful: bool
-    def __init__(self, node: _Optional[str] = ..., action: _Optional[_Union[NodeAction, str]] = ..., careful: _Optional[bool] = ...) -> None: ...
+    accept: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node: _Optional[str] = ..., action: _Optional[_Union[NodeAction, str]] = ..., careful: _Optional[bool] = ..., accept: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ActOnNodeResponse(_message.Message):
     __slots__ = ("items",)
@@ -349,12 +355,14 @@ class ActOnNodeResponse(_message.Message):
     def __init__(self, items: _Optional[_Iterable[_Union[ErrorItem, _Mapping]]] = ...) -> None: ...
 
 class ActOnTicketRequest(_message.Message):
-    __slots__ = ("ticket", "action")
+    __slots__ = ("ticket", "action", "accept")
     TICKET_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_FIELD_NUMBER: _ClassVar[int]
     ticket: str
     action: TicketAction
-    def __init__(self, ticket: _Optional[str] = ..., action: _Optional[_Union[TicketAction, str]] = ...) -> None: ...
+    accept: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, ticket: _Optional[str] = ..., action: _Optional[_Union[TicketAction, str]] = ..., accept: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ActOnTicketResponse(_message.Message):
     __slots__ = ("items",)

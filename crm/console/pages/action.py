@@ -65,7 +65,9 @@ class PlanPage:
             if each.instance in promoted or each.resource == self._command.about
         ]
         return {
-            "plan": str(view.plan(found.plan, warnings, lost, WORDS, place, DISTURBING, self._command, standbys)),
+            "plan": str(
+                view.plan(found.plan, warnings, lost, WORDS, place, DISTURBING, self._command, standbys, found.risks())
+            ),
             "consent": str(view.consent(self._command, allowed)),
         }
 

@@ -56,7 +56,8 @@ async def apply(console: Console, request: web.Request, visitor: Visitor) -> web
     if job := console.jobs.begun_by(str(form.get("plan", "")), visitor.name):
         return redirect(f"/progress/{job.id}")
     edited = form.get("sealed") and draft != opened(str(form["sealed"]), visitor.session)[0]
-    if notice := "You have changed the text." if edited else _obstacle(form, reviewed):
+    accept = [str(each) for each in form.getall("accept", ())]
+    if notice := "You have changed the text." if edited else _obstacle(form, accept, reviewed):
         return await _page(console, request, visitor, reviewed, notice)
     cib, found = reviewed.cib, reviewed.found
     lose, (lines, tell) = form.get("lose") == "yes", console.jobs.progress(visitor.name)
@@ -65,7 +66,9 @@ async def apply(console: Console, request: web.Request, visitor: Visitor) -> web
             visitor.session,
             visitor.name,
             draft.title,
-            lambda target: drafts.commit(target, cib, draft, found.digest, lose=lose, found=found, tell=tell),
+            lambda target: drafts.commit(
+                target, cib, draft, found.digest, lose=lose, accept=accept, found=found, tell=tell
+            ),
             _concerned(reviewed),
             reason=str(form.get("reason", "")),
             form=str(form.get("plan", "")),
@@ -82,7 +85,7 @@ async def apply(console: Console, request: web.Request, visitor: Visitor) -> web
     return redirect(f"/progress/{job.id}")
 
 
-def _obstacle(form: Mapping[str, object], reviewed: _Reviewed) -> str:
+def _obstacle(form: Mapping[str, object], accept: list[str], reviewed: _Reviewed) -> str:
     """Return why the user has to see the plan again; "" if the commit can go ahead."""
     found = reviewed.found
     if form.get("digest") != found.digest:
@@ -93,6 +96,8 @@ def _obstacle(form: Mapping[str, object], reviewed: _Reviewed) -> str:
         return "The state of the cluster has changed, and with it the effects."
     if (found.lost and form.get("lose") != "yes") or (found.work and found.work.questions and not form.get("agreed")):
         return "This change needs your agreement."
+    if any(each.code not in accept for each in found.risks):
+        return "This change has a risk that you have not accepted."
     return ""
 
 

@@ -10,6 +10,7 @@ from aiohttp import web
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from crm.admin.commands import risks
 from crm.admin.commands.command import Author
 from crm.admin.verbs.replicas import kept_files
 from crm.admin.verbs.replicas.kept_files import Selection
@@ -39,7 +40,15 @@ async def drill(console: Console, request: web.Request, visitor: Visitor) -> web
 
         line = shlex.join(("crm", "drill", name, *nodes))
         warnings = (*untried, *made.warnings)
-        return Work(made.subject.name, line, tuple(made.steps), (made.question,), proof=perform, warnings=warnings)
+        return Work(
+            made.subject.name,
+            line,
+            tuple(made.steps),
+            (made.question,),
+            proof=perform,
+            warnings=warnings,
+            risks=made.risks,
+        )
 
     return await _ask_or_begin(console, request, visitor, f"Run a drill of {name}", make)
 
@@ -76,17 +85,19 @@ async def restore(console: Console, request: web.Request, visitor: Visitor) -> w
 async def _ask_or_begin(
     console: Console, request: web.Request, visitor: Visitor, title: str, make: Callable[[Target], Work]
 ) -> web.StreamResponse:
-    form = {name: str(value) for name, value in (await request.post()).items()}
+    sent = await request.post()
+    form = {name: str(value) for name, value in sent.items()}
     if job := console.jobs.begun_by(form.get("plan", ""), visitor.name):
         return redirect(f"/progress/{job.id}")
     work = await console.daemon.verb(visitor.session, make)
-    shown = digest({"": repr((work.line, work.steps, work.questions, work.warnings))})
-    if form.get("digest") != shown:
+    shown = digest({"": repr((work.line, work.steps, work.questions, work.warnings, work.risks))})
+    if form.get("digest") != shown or any(each.code not in sent.getall("accept", ()) for each in work.risks):
         body = console.html.render("task.html", title=title, work=work, digest=shown, sent=form, csrf=visitor.csrf)
         return console.page(request, visitor, title, body)
     lines, tell = console.jobs.progress(visitor.name)
 
     def perform(target: Target) -> Report | None:
+        risks.record(target, work.risks, PROGRAM)
         return work.proof(Run(target, PROGRAM, tell)) if work.proof else None
 
     job = await console.jobs.begin(

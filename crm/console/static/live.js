@@ -32,7 +32,7 @@ const elsewhere = []; // the consoles of other nodes; the token in `hash` works 
   // Focus, entries and open details survive an update. Consent to a loss does not: it was given for the old plan.
   function update(change) {
     const focus = main.contains(document.activeElement) && finder(document.activeElement);
-    const kept = [...main.querySelectorAll("input:not([type=hidden], [name=lose]), select, summary")].map((old) => [old, finder(old)]);
+    const kept = [...main.querySelectorAll("input:not([type=hidden], [name=lose], [name=accept]), select, summary")].map((old) => [old, finder(old)]);
     const before = heading();
     change();
     for (const [old, find] of kept) {

@@ -8,16 +8,16 @@ wait for answers, so a limited number of threads runs them.
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError, ErrorItem
-from crm.admin.commands import nodes, resources, switchover
+from crm.admin.commands import nodes, resources, risks, switchover
 from crm.admin.commands.cluster import ChangeTicket
 from crm.admin.commands.command import Author, Command, Edit
-from crm.admin.commands.costs import EVERYTHING, Client, Stance, as_items
+from crm.admin.commands.costs import NAMED, UNNAMED, Client, Stance, as_items
 from crm.admin.verbs import tickets
 from crm.admin.verbs.target import Cluster, Target
 from crm.api import grpc_errors
@@ -30,7 +30,8 @@ from crm.cib import xml
 from crm.daemon.gateway import messages
 from crm.daemon.gateway.users import connect, user_of
 from crm.forecast.review import outcome
-from crm.forecast.review.apply import apply, fresh_review
+from crm.forecast.review.apply import PATIENCE_S, apply, fresh_review
+from crm.forecast.review.command import Review
 from crm.health.status.read import read
 
 CHUNK_BYTES: Final = 64 * 1024
@@ -45,6 +46,7 @@ MAX_WAIT_MS: Final = 24 * 3600 * 1000
 MAX_EVENTS: Final = 1000
 
 PROGRAM: Final = "network API"
+_OF_REVIEW: Final = ("careful", "accept")
 
 _RESOURCE_ACTIONS: Final[dict[int, Callable[[pb.ActOnResourceRequest], Command[object]]]] = {
     pb.RESOURCE_ACTION_START: lambda asked: resources.start(asked.resource),
@@ -141,12 +143,11 @@ class ClusterService:
         self, asked: pb.ChangeConfigurationRequest, context: Any
     ) -> pb.ChangeConfigurationResponse:
         async with self._daemon(context) as client:
-            given = {field.name: value for field, value in asked.ListFields() if field.name != "careful"}
-            found: list[pb.ErrorItem] = []
-            if asked.careful:
-                edit = Edit(lambda copy: copy.call("cib.apply", **given))
-                found = await self._act(context, lambda live, _: _warnings(edit, live))
+            given = {field.name: value for field, value in asked.ListFields() if field.name not in _OF_REVIEW}
+            edit = Edit(lambda copy: copy.call("cib.apply", **given))
+            found, accepted = await self._review(context, edit, asked.accept, careful=asked.careful)
             done = await client.call("cib.apply", client=PROGRAM, **given)
+            await self._record(context, accepted)  # An earlier entry would be a conflict for `if_version`.
             items = grpc_errors.items(ErrorItem(**item) for item in done.get("items", ()))
             said = {(each.code, each.element, each.message) for each in items}  # The daemon has some checks, too.
             found = [each for each in found if (each.code, each.element, each.message) not in said]
@@ -155,24 +156,27 @@ class ClusterService:
     async def ActOnResource(self, asked: pb.ActOnResourceRequest, context: Any) -> pb.ActOnResourceResponse:
         async with _refusing(context):
             command = _known(_RESOURCE_ACTIONS, asked)(asked)
-        return pb.ActOnResourceResponse(items=await self._carry_out(context, command, careful=asked.careful))
+        return pb.ActOnResourceResponse(
+            items=await self._carry_out(context, command, asked.accept, careful=asked.careful)
+        )
 
     async def ActOnNode(self, asked: pb.ActOnNodeRequest, context: Any) -> pb.ActOnNodeResponse:
         if asked.action in _FENCING:
             fence = nodes.Fence(asked.node, _FENCING[asked.action])
-            items = await self._act(context, lambda live, _: _warnings(fence, live)) if asked.careful else []
+            items, accepted = await self._review(context, fence, asked.accept, careful=asked.careful)
+            await self._record(context, accepted)
             # Fencing has no time limit, so it may not occupy a thread.
             async with self._daemon(context, timeout_s=None) as client:
                 await client.call("node.fence", **fence.request)
             return pb.ActOnNodeResponse(items=items)
         async with _refusing(context):
             command = _known(_NODE_ACTIONS, asked)((asked.node,))
-        return pb.ActOnNodeResponse(items=await self._carry_out(context, command, careful=asked.careful))
+        return pb.ActOnNodeResponse(items=await self._carry_out(context, command, asked.accept, careful=asked.careful))
 
     async def ActOnTicket(self, asked: pb.ActOnTicketRequest, context: Any) -> pb.ActOnTicketResponse:
         async with _refusing(context):
             command = ChangeTicket(_known(_TICKET_ACTIONS, asked), asked.ticket)
-        return pb.ActOnTicketResponse(items=await self._carry_out(context, command, careful=False))
+        return pb.ActOnTicketResponse(items=await self._carry_out(context, command, asked.accept, careful=False))
 
     async def Wait(self, asked: pb.WaitRequest, context: Any) -> pb.WaitResponse:
         async with self._daemon(context, timeout_s=None) as client:
@@ -204,12 +208,44 @@ class ClusterService:
             async with AsyncClient(socket_path(self._run_dir), reader, writer, timeout_s) as client:
                 yield client
 
-    async def _carry_out(self, context: Any, command: Command[object], *, careful: bool) -> list[pb.ErrorItem]:
+    async def _review(
+        self, context: Any, command: Command[object], accept: Iterable[str], *, careful: bool
+    ) -> tuple[list[pb.ErrorItem], list[risks.Risk]]:
+        """Return the warnings and the accepted risks of a command that the caller makes itself, or end the call."""
+        accepted: list[risks.Risk] = []
+
+        def act(live: Target, _: Author) -> list[ErrorItem]:
+            codes = risks.read_codes(accept)
+            try:
+                found = fresh_review(command, live, patience_s=PATIENCE_S if careful else 0)
+            except ApiError:
+                if careful:
+                    raise
+                return []  # The change is impossible. Programs rely on the daemon's own error for that.
+            warnings = _warnings(found, codes) if careful else []
+            found.refuse(NAMED, codes)
+            accepted.extend(found.risks())
+            return warnings
+
+        return await self._act(context, act), accepted
+
+    async def _record(self, context: Any, accepted: list[risks.Risk]) -> None:
+        def act(live: Target, _: Author) -> list[ErrorItem]:
+            risks.record(live, accepted, PROGRAM)
+            return []
+
+        if accepted:
+            await self._act(context, act)
+
+    async def _carry_out(
+        self, context: Any, command: Command[object], accept: Iterable[str], *, careful: bool
+    ) -> list[pb.ErrorItem]:
         def act(live: Target, author: Author) -> list[ErrorItem]:
-            warnings = _warnings(command, live) if careful else []
+            codes = risks.read_codes(accept)
+            warnings = _warnings(fresh_review(command, live), codes) if careful else []
             # A program that is not careful relies on getting back the constraints as they asked for them.
             author = author if careful else Author(PROGRAM)
-            apply(command, live, EVERYTHING, author)  # No time has passed since the review.
+            apply(command, live, codes | UNNAMED, author)
             return warnings
 
         return await self._act(context, act)
@@ -282,10 +318,9 @@ async def _send(pieces: AsyncIterator[pb.Bytes], writer: asyncio.StreamWriter) -
         writer.write_eof()
 
 
-def _warnings(command: Command[object], live: Target) -> list[ErrorItem]:
+def _warnings(found: Review, codes: frozenset[str]) -> list[ErrorItem]:
     """Return the warnings for a careful client, or raise the refusal."""
-    found = fresh_review(command, live)
-    found.refuse(Client.CAREFUL_API.kinds(Stance.REFUSES))
+    found.refuse(Client.CAREFUL_API.kinds(Stance.REFUSES, Stance.BY_NAME), codes)
     told = Client.CAREFUL_API.kinds(Stance.WARNS)
     return as_items((*found.costs(told), *found.problems(told)))
 

@@ -3,8 +3,9 @@
 from collections.abc import Callable, Collection
 from typing import Final
 
+from crm.admin.commands import risks
 from crm.admin.commands.command import ANYBODY, Author, Command, Departure
-from crm.admin.commands.costs import EVERYTHING, Kind
+from crm.admin.commands.costs import EVERYTHING, NAMED, risks_of
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.target import Target
 lazy from crm.admin.verbs.replicas import catching_up
@@ -15,14 +16,17 @@ PATIENCE_S: Final = 30.0
 """Time for a standby to catch up before its primary's node goes. It is below the timeout of the network API."""
 
 
-def apply[T](command: Command[T], cluster: Target, accepted: Collection[Kind], author: Author = ANYBODY) -> T:
-    """Run a command, and return its result. Raise `Refused` instead if it has a cost of a kind that is not accepted.
+def apply[T](command: Command[T], cluster: Target, accepted: Collection[str], author: Author = ANYBODY) -> T:
+    """Run a command, and return its result. Raise `Refused` instead if it has a cost that is not accepted.
 
+    `accepted`: kinds of costs, and codes of risks. The acceptance of each risk that arises is recorded.
     The costs are those of this moment, because the cluster may have changed while a person read the review.
     A command that waits raises `Missed` if it has not reached the wanted state.
     """
     if refused := EVERYTHING.difference(accepted):
-        fresh_review(command, cluster, measure=command.data_loss in refused, patience_s=0).refuse(refused)
+        found = fresh_review(command, cluster, measure=command.data_loss in refused, patience_s=0)
+        found.refuse(refused, accepted)
+        risks.record(cluster, risks_of(found.costs(refused & NAMED)), author.program)
     if not command.waits:
         return command.run(cluster, author)
     change = fresh_review(command, cluster, measure=False)

@@ -6,7 +6,7 @@ never gets the cluster itself, so a review cannot write. It raises the errors th
 Decisions take long in a large cluster. So a review computes each part when a client first asks for it.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property
@@ -15,9 +15,11 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
+from crm.admin.commands import promotions
 from crm.admin.commands.command import Command, Departure, Stage
-from crm.admin.commands.costs import EVERYTHING, PROBLEMS, Cost, Kind, Problem, Refused
+from crm.admin.commands.costs import EVERYTHING, NAMED, PROBLEMS, Cost, Kind, Problem, Refused, risks_of
 from crm.admin.commands.goals import Goal, Want
+from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import lifecycle
 from crm.admin.verbs.documents import DocumentTarget
@@ -28,7 +30,7 @@ from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
-from crm.forecast.review import departure, left_behind, moves_back, node_removal, problems, stays
+from crm.forecast.review import departure, left_behind, moves_back, node_removal, problems, stays, unlogged_tables
 from crm.forecast.review import plan as planning
 from crm.forecast.review.plan import Plan, Step
 from crm.forecast.review.unmonitored import MAX_NAMED
@@ -40,6 +42,7 @@ lazy from crm.health.checks.results import Results
 
 _OF_SETTINGS: Final = frozenset((Kind.TWO_WRITERS, Kind.UNRECOVERED, Kind.UNPROTECTED))
 _OF_DEPARTURE: Final = frozenset((Kind.STRANDED, Kind.FENCING, Kind.LEFT_RUNNING))
+_OF_WRITES: Final = frozenset((Kind.LEFT_BEHIND, Kind.LEFT_AT_SHUTDOWN, Kind.UNOBSERVED))
 _OF_PLAN: Final = frozenset((Kind.NO_NODE, Kind.UNWATCHED, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.LEFT_RUNNING))
 
 
@@ -120,7 +123,8 @@ class Review:
             *(Cost(Kind.NO_MOVE, each) for each in (self.impossible_moves if Kind.NO_MOVE in kinds else ())),
             *(self._of_return if Kind.MOVES_BACK in kinds else ()),
             *(self._of_data if self.data_loss in kinds else ()),
-            *(self._of_written_data if self._left_behind in kinds else ()),
+            *(self._of_unlogged if kinds & {Kind.UNLOGGED, Kind.LEFT_AT_SHUTDOWN} else ()),
+            *(self._of_written_data if kinds & _OF_WRITES else ()),
             *(self._of_last_standby if kinds & {Kind.STRANDED, Kind.OTHERS_DOWN} else ()),
             *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
         ]
@@ -162,9 +166,16 @@ class Review:
         goals = self._places if self.command is not None and self.command.relocates and self.steps else ()
         return tuple(Cost(Kind.MOVES_BACK, moves_back.why(self.before, self.after, goal)) for goal in goals)
 
-    def refuse(self, kinds: frozenset[Kind]) -> None:
-        """Raise `Refused` if there is a problem or a cost of these kinds."""
-        if found := self.problems(kinds) or self.costs(kinds):
+    def risks(self) -> tuple[Risk, ...]:
+        """Return the costs that only their name accepts."""
+        return risks_of(self.costs(NAMED))
+
+    def refuse(self, kinds: frozenset[Kind], accepted: Collection[str] = ()) -> None:
+        """Raise `Refused` if there is a problem or a cost of these kinds, other than a risk with an `accepted` code."""
+        found: tuple[Cost, ...] = self.problems(kinds)
+        if found := found or tuple(
+            each for each in self.costs(kinds) if not (each.risk and each.risk.code in accepted)
+        ):
             raise Refused(found)
 
     @cached_property
@@ -176,7 +187,9 @@ class Review:
     @cached_property
     def _of_settings(self) -> tuple[Cost, ...]:
         return tuple(
-            Cost(Kind.TWO_WRITERS if each.data else Kind.UNRECOVERED if each.now else Kind.UNPROTECTED, each.text)
+            Cost.named(Kind.TWO_WRITERS, Risk(RiskCode.MULTIPLE_ACTIVE, "", each.text))
+            if each.data
+            else Cost(Kind.UNRECOVERED if each.now else Kind.UNPROTECTED, each.text)
             for each in losses.of_edit(self.before, self.after)
         )
 
@@ -247,20 +260,33 @@ class Review:
     @cached_property
     def _of_data(self) -> tuple[Cost, ...]:
         plan = self._handover if data_loss.is_possible(self.before) else None
-        texts = (data_loss.unprotected(self.before, self.after), data_loss.of(self.before, plan.steps if plan else ()))
-        return tuple(Cost(self.data_loss, text) for text in texts) if self.data_loss else ()
+        promoted = data_loss.promotions(self.before, plan.steps if plan else ())
+        risks = (
+            Risk(RiskCode.REPLICA_BANNED, "", data_loss.unprotected(self.before, self.after)),
+            *(promotions.lacking_data(data, node) for data, node in promoted),
+        )
+        return tuple(Cost.named(self.data_loss, each) for each in risks) if self.data_loss else ()
 
     @property
-    def _left_behind(self) -> Kind:
-        return Kind.LEFT_AT_SHUTDOWN if self.departure in (Departure.SHUTDOWN, Departure.POWER) else Kind.LEFT_BEHIND
+    def _shuts_down(self) -> bool:
+        return self.departure in (Departure.SHUTDOWN, Departure.POWER)
 
     @cached_property
     def _of_written_data(self) -> tuple[Cost, ...]:
         if self.cluster is None or self.before.find("configuration/resources//*[@class='systemd']") is None:
             return ()
-        kind, steps = self._left_behind, self._handover.steps if self._handover else ()
-        texts = left_behind.of_steps(self.before, steps, self.cluster, fresh=kind is Kind.LEFT_BEHIND)
-        return tuple(Cost(kind, each) for each in texts)
+        return tuple(left_behind.of_steps(self.before, self._moves(), self.cluster, shuts_down=self._shuts_down))
+
+    @cached_property
+    def _of_unlogged(self) -> tuple[Cost, ...]:
+        risks = unlogged_tables.emptied(self.before, self._moves, self.cluster) if self.cluster else ()
+        return tuple(
+            Cost(Kind.LEFT_AT_SHUTDOWN, each.text) if self._shuts_down else Cost.named(Kind.UNLOGGED, each)
+            for each in risks
+        )
+
+    def _moves(self) -> tuple[Step, ...]:
+        return self._handover.steps if self._handover else ()
 
     @cached_property
     def _of_last_standby(self) -> tuple[Cost, ...]:

@@ -35,6 +35,8 @@ class Left:
     nodes: tuple[str, ...]
     remedy: str
     is_accepted: bool
+    finding: str = ""
+    """The id by which a person accepts it."""
 
 
 class Writes:
@@ -63,7 +65,14 @@ class Writes:
     @property
     def places(self) -> list[Left]:
         return [
-            Left(each.check.subject, fault.path, self._nodes_with(fault.path, fault.node), fault.command, is_accepted)
+            Left(
+                each.check.subject,
+                fault.path,
+                self._nodes_with(fault.path, fault.node),
+                fault.command,
+                is_accepted,
+                conditions.of_resource(each).id,
+            )
             for each, is_accepted in self._found
             if (fault := each.obstacle).code in _STAY
         ]

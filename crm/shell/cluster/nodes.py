@@ -11,12 +11,13 @@ from crm.shell.cluster.interruptions import advising
 from crm.shell.cluster.level import app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.admin.commands import risks
 lazy from crm.admin.commands.nodes import Leave
 lazy from crm.admin.verbs import renaming
 lazy from crm.admin.verbs.documents import DocumentTarget
 lazy from crm.config.check import NODE_NAME
 lazy from crm.forecast.review.command import review
-lazy from crm.shell import changes
+lazy from crm.shell import changes, named_risks
 lazy from crm.shell.commands import node as nodes
 
 MOVES: Final = "What runs there moves to other nodes."
@@ -83,10 +84,11 @@ def remove(
     _check_absent(shell, node, absent)
     _check_change(shell, operation="remove", name=node, force=bool(absent))
     check_left_nothing(shell.session.query_cib(), node)
-    lost = _cost(shell, node)
+    lost, named = _cost(shell, node, force=force)
     leaves = (lost or MOVES) if _is_member(shell, node) else ""
     if not shell.sure(f"Remove {node} from the cluster? {leaves}".rstrip(), force, cost=lost):
         return
+    risks.record(shell.live, named)
     with advising(shell, f"to complete it:  {program()} cluster remove {node}{_options(absent)}"):
         answer = _change_nodes(shell, operation="remove", name=node, force=bool(absent))
     shell.say(
@@ -116,10 +118,11 @@ def rename(
     _check_other(shell, node, "rename")
     _check_absent(shell, node, absent)
     _check_change(shell, operation="rename", name=node, new_name=name, force=bool(absent))
-    lost = _cost(shell, node)
+    lost, named = _cost(shell, node, force=force)
     leaves = f" It leaves the cluster for that. {lost or MOVES}" if _is_member(shell, node) else ""
     if not shell.sure(f"Rename {node}?{leaves}", force, cost=lost):
         return
+    risks.record(shell.live, named)
     able = {each["id"]: each["check"] for each in shell.live.call_patiently("fencing.devices", target=node)["devices"]}
     with advising(shell, f"to complete it:  {program()} cluster rename {node} {name}{_options(absent)}"):
         answer = _change_nodes(shell, operation="rename", name=node, new_name=name, force=bool(absent))
@@ -142,13 +145,14 @@ def rename(
         shell.say(f"if its own vigil.toml has the old name, first:  {program()} cluster invite {name}")
 
 
-def _cost(shell: Shell, node: str) -> str:
-    """Return what the cluster loses while a node is away. Empty if nothing, or if it is not a member."""
+def _cost(shell: Shell, node: str, *, force: bool) -> tuple[str, tuple[risks.Risk, ...]]:
+    """Return what the cluster loses while a member is away, and the risks that the user has accepted."""
     if not _is_member(shell, node):
-        return ""
+        return "", ()
     # The votes change with the list of nodes, so the daemon judges the quorum.
     found = review(Leave((node,)), DocumentTarget(shell.session.query_cib()))
-    return f"{changes.grave(found)} {changes.left_on_node(found)}".strip()
+    named_risks.require(shell, found.risks(), force=force, asks=True)
+    return f"{changes.grave(found)} {changes.left_on_node(found)}".strip(), found.risks()
 
 
 def _is_member(shell: Shell, node: str) -> bool:

@@ -37,8 +37,9 @@ from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.cluster.rolling_steps import Progress, Step, ordered, resumed, take
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
-lazy from crm.admin.commands.costs import Client, Kind, Stance, sentences
-lazy from crm.admin.commands.nodes import Fence, Leave
+lazy from crm.admin.commands import risks
+lazy from crm.admin.commands.costs import Client, Stance, sentences
+lazy from crm.admin.commands.nodes import Fence, Leave, Standby
 lazy from crm.admin.verbs import attributes, nodes
 lazy from crm.admin.verbs.replicas import catching_up
 lazy from crm.config import Config
@@ -47,7 +48,7 @@ lazy from crm.health.codes import Code
 lazy from crm.health.row import InUpdate
 lazy from crm.health.status import updating
 lazy from crm.policy.values import truthy
-lazy from crm.shell import changes
+lazy from crm.shell import changes, named_risks
 lazy from crm.shell.cluster import all_nodes, daemons
 lazy from crm.shell.cluster.all_nodes import Host
 lazy from crm.shell.status import show
@@ -83,7 +84,7 @@ def update(
     config: ConfigPath = CONFIG,
     force: Annotated[
         bool,
-        typer.Option("--force", "-F", help="Discard a stopped update, and accept a node that may lack data or files."),
+        typer.Option("--force", "-F", help="Discard a stopped update, and accept a node that cannot start a service."),
     ] = False,
     cancel: Annotated[bool, typer.Option("--cancel", help="Give up an update that has stopped.")] = False,
 ) -> None:
@@ -147,6 +148,9 @@ def _drive(shell: Shell, progress: Progress, worker: Worker, stored: rolling_sta
 
     def keep(current: Progress) -> None:
         worker.change(lambda: stored.keep(current))
+        # From now on, a refusal must advise the command that goes on.
+        given = (word for code in sorted(shell.accepted) for word in ("--accept", code))
+        shell.typed = ("cluster", "update", "--resume", *given)
 
     try:
         while progress.left:
@@ -239,7 +243,7 @@ def read_progress(place: Path) -> Progress:
 class Worker:
     """Carries out the steps of an update on the live cluster. Each ShellError says in which state the node is.
 
-    `force`: also replace a primary by a standby whose delay nothing measures, and move services to an unable node.
+    `force`: also move services to an unable node.
     """
 
     def __init__(
@@ -268,16 +272,25 @@ class Worker:
         self._await_data(lambda: catching_up.before(session.target, Leave((node,)).assume), f"{node} was not touched")
         # A reboot also ends the services that the cluster leaves alone, as fencing does.
         found = review(Fence(node) if self._reboots else Leave((node,)), session)
-        refused = Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)
-        if costs := found.costs(refused - {Kind.DATA} if self._force else refused):
-            way = " --force accepts that." if all(each.kind is Kind.DATA for each in costs) else ""
-            raise ShellError(f"{node} was not touched: {sentences(costs)}{way}")
+        if costs := found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)):
+            raise ShellError(f"{node} was not touched: {sentences(costs)}")
         if not self._force and (failing := found.failing_moves):
             raise ShellError(f"{node} was not touched: its services would not start; --force accepts that", failing)
+        self._accept_risks(node)
         if staying := changes.left_on_node(found):
             self._shell.warn(staying)
         self._warn()
         self._shell.say(f"{node}: moving its services away")
+
+    def _accept_risks(self, node: str) -> None:
+        """Treat the risks as those of a standby, which is how the services leave. An update asks no questions."""
+        found = review(Standby((node,)), self._shell.live).risks()
+        try:
+            named_risks.require(self._shell, found, force=True)
+        except ShellError as error:
+            text = error.message.removesuffix(" Nothing was changed.")
+            raise ShellError(f"{node} was not touched: {text}", error.items) from None
+        risks.record(self._shell.live, found)
 
     def leave(self, node: str) -> None:
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")

@@ -29,12 +29,12 @@ from crm.shell.cluster.interruptions import advising, enduring
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import LiveSession, ShellError, first_steps
 from crm.shell.shell import Shell, shell_of, wait_idle
-lazy from crm.admin.commands.costs import EVERYTHING
+lazy from crm.admin.commands.costs import UNNAMED
 lazy from crm.admin.commands.nodes import Leave
 lazy from crm.forecast.review import outcome
 lazy from crm.forecast.review.apply import apply, fresh_review
 lazy from crm.health.self_check import usable
-lazy from crm.shell import changes
+lazy from crm.shell import changes, named_risks
 lazy from crm.shell.cluster import quorum, start_stop_all
 
 
@@ -176,14 +176,16 @@ def _ask_to_leave(shell: Shell, *, force: bool) -> bool:
     """Print what will move away from this node, and ask its daemon to leave. Return False if the user declines."""
     name = StatusAnswer.ask(shell.live).node
     command = Leave((name,))
-    found = fresh_review(command, shell.live, measure=not (force or shell.force), tell=shell.warn)
+    found = fresh_review(command, shell.live, measure=changes.measures(shell), tell=shell.warn)
     changes.tell_steps(shell, found)
     if staying := changes.left_on_node(found):
         shell.warn(staying)
     lost = changes.grave(found)
+    # This holds up only the command. The machine's shutdown ends the daemon by a signal, which nobody reviews.
+    codes = named_risks.require(shell, found.risks(), force=force, asks=bool(lost))
     if lost and not shell.sure(f"{lost} Stop {name} all the same?", force, cost=lost):
         return False
-    apply(command, shell.live, EVERYTHING)
+    apply(command, shell.live, codes | UNNAMED)
     if any(each.destination not in ("", name) for each in found.steps or ()):
         shell.warn(f"{name} may leave before its services run again. To check, on another node:  crm cluster wait")
     return True

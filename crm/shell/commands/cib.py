@@ -10,6 +10,7 @@ from typing import Annotated, Any, Final
 import typer
 from lxml import etree
 
+from crm.admin.commands import risks
 from crm.admin.commands.costs import Client, Stance, sentences
 from crm.admin.editing import difference
 from crm.admin.editing.configuration import Configuration
@@ -19,7 +20,7 @@ from crm.api.shadows import LIVE
 from crm.cib import xml
 from crm.forecast.review import preview
 from crm.forecast.review.command import Review
-from crm.shell import changes
+from crm.shell import changes, named_risks
 from crm.shell import commit as committing
 from crm.shell.commandline.level import make_level
 from crm.shell.records import policy_inputs, versions
@@ -276,18 +277,21 @@ def rollback(
                 changes.tell_consequences(shell, current, wanted)
         for line in preview.report(wanted):
             shell.say(line)
-        cost = _cost(current, earlier, wanted)
+        found = Review(current, wanted, thorough=True, cluster=live)
+        named_risks.require(shell, found.risks(), force=force, asks=True)
+        cost = _cost(found, earlier)
         if not shell.sure(f"{cost} Go back to version {number}?".lstrip(), force, cost=cost):
             return
         committing.replace(live, current, wanted)
+        risks.record(live, found.risks())
     shell.say(f"the configuration of version {number} is live")
     changes.await_edit(shell, current, wanted)
 
 
-def _cost(current: etree._Element, earlier: etree._Element, wanted: etree._Element) -> str:
-    """Return sentences about what the cluster loses by a return to an earlier version. `wanted`: the CIB after it."""
-    costs = Review(current, wanted, thorough=True).costs(Client.SHELL_IN_SCRIPT.kinds(Stance.WARNS, Stance.REFUSES))
-    return f"{former_nodes(current, earlier)} {sentences(costs)}".strip()
+def _cost(found: Review, earlier: etree._Element) -> str:
+    """Return sentences about what the cluster loses by a return to an earlier version."""
+    costs = found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.WARNS, Stance.REFUSES))
+    return f"{former_nodes(found.before, earlier)} {sentences(costs)}".strip()
 
 
 @app.command()

@@ -5,10 +5,11 @@ from typing import Annotated, Final
 
 import typer
 
-from crm.shell import for_programs
+from crm.shell import for_programs, named_risks
 from crm.shell.for_programs import AsJson
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import shell_of
+lazy from crm.admin.commands import risks
 lazy from crm.admin.commands.command import Author
 lazy from crm.workflows.drill import plan, procedure
 
@@ -61,6 +62,7 @@ def drill(
             else ()
         ):
             shell.warn(line)
+        named_risks.require(shell, made.risks, asks=True)
         if shell.preview and made.spares:
             shell.say(made.question)
         elif made.spares and not shell.sure(f"{made.question} Go on?", cost=made.question):
@@ -70,6 +72,7 @@ def drill(
         if as_json:
             for_programs.answer(good=None, service=made.subject.name, home=made.home, **about)
         raise Done
+    risks.record(shell.live, made.risks)
     result = procedure.perform(made, shell.live, Author("crm", here()), shell.warn, times)
     if as_json:
         for_programs.answer(**result.to_json(), **about)

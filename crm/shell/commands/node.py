@@ -12,7 +12,7 @@ from agents.common import secrecy
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands import nodes as commands
-from crm.admin.commands.costs import EVERYTHING
+from crm.admin.commands.costs import EVERYTHING, UNNAMED
 from crm.admin.commands.values import DeleteNodeValue, SetNodeValue
 from crm.admin.editing.grammar.words import attribute as pair_text
 from crm.admin.verbs import attributes
@@ -24,6 +24,7 @@ from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
 from crm.forecast.review.apply import apply
 from crm.health.status.model import MAKE_SURE, NodeStatus
+from crm.shell import named_risks
 from crm.shell.changes import carry_out, change, grave
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
@@ -121,10 +122,11 @@ def fence(
         raise ShellError(f"{action!r} is no fencing action; expected reboot, off or on")
     name = _name(shell, node)
     command = commands.Fence(name, action)
-    lost = grave(review(command, shell.live))
+    found = review(command, shell.live)
+    codes, lost = named_risks.require(shell, found.risks(), force=force, asks=True), grave(found)
     if not shell.sure(f"Fence {name} ({action})? What runs there dies. {lost}".rstrip(), force, cost=lost):
         return
-    apply(command, shell.live, EVERYTHING)
+    apply(command, shell.live, codes | UNNAMED)
     shell.say(f"{name}: {action} confirmed")
 
 

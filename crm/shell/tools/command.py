@@ -33,6 +33,7 @@ COMMON: Final[Table] = (
     ("", "output-as", "FORMAT", "Specify output format as one of: text (default), xml"),
     ("", "output-to", "DEST", 'Specify file name for output (or "-" for stdout)'),
     ("", "text-fancy", "", "Accepted: there is one form of text"),
+    ("", "accept", "CODE", ""),  # See `confirmation`. Without a help text, it takes no abbreviation from Pacemaker.
     "Application Options:",
     ("h?", "help", "", "Show this help"),
     ("", "help-all", "", "The same"),
@@ -71,6 +72,8 @@ class Given:
         self.order: list[str] = []
         """Long names of the options, in the given order."""
         self.rest: list[str] = []
+        self.line: tuple[str, ...] = ()
+        """The command's name and all its arguments."""
         self.form = "text"
         """Format of the answer, one of `FORMS`."""
         self.answers: list[str] = []
@@ -214,6 +217,7 @@ def run(
     problem, plain = "", False
     try:
         given = parse((*table, *COMMON), words)
+        given.line = (name, *words)
         if given.has("help", "help-all"):
             show_help(name, purpose, table)
             return exits.OK

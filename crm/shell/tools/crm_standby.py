@@ -22,7 +22,7 @@ TABLE: Final[Table] = (
     ("l", "lifetime", "LIFETIME", "Until when: reboot, forever (the default)"),
     ("i", "id", "XML_ID", "(Advanced) XML ID of the standby attribute"),
     ("qQ", "quiet", "", "Print only the value"),
-    ("f", "force", "", "With -v: also if a service stops, or a database moves to a node that lacks some data"),
+    ("f", "force", "", "With -v: also if a service stops"),
 )
 
 

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from crm.admin.commands.command import Edit
-from crm.admin.commands.costs import Kind
+from crm.admin.commands.costs import NAMED, Cost, Kind, risks_of
+from crm.admin.commands.risks import Risk
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.replicas import catching_up, databases
 from crm.admin.verbs.resources import find, find_node, state_of
@@ -25,9 +26,7 @@ from crm.workflows.drill.questions import Examination
 from crm.workflows.drill.result import Outcome, Visit
 from crm.workflows.protect import problems as obstacles
 
-_COSTS: Final = frozenset(
-    (Kind.LEFT_BEHIND, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.STRANDED, Kind.NO_NODE, Kind.UNWATCHED)
-)
+_COSTS: Final = frozenset((Kind.UNOBSERVED, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.STRANDED, Kind.NO_NODE, Kind.UNWATCHED))
 NO_CRASH: Final = "A drill is a planned move. It proves neither the fencing nor a start after a crash:  crm rehearse"
 
 
@@ -45,6 +44,7 @@ class Drill:
     unproven: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     """Why the drill will not prove the service, as far as that is known before it."""
+    risks: tuple[Risk, ...] = ()
 
     @property
     def steps(self) -> list[str]:
@@ -75,9 +75,10 @@ def plan(target: Target, name: str, nodes: Sequence[str] = ()) -> Drill:
         return Drill(subject, home, (), untried)
     examination, proof, gaps = questions.choose(target, state, subject, home)
     examination = questions.with_names(examination, target, state, subject)
-    costs = dict.fromkeys(_costs(target, state, subject, spares))
+    found = dict.fromkeys(_costs(target, state, subject, spares))
+    costs = tuple(each.text for each in found if not each.risk)
     warnings = (*proof.failures, *(f"This drill cannot prove {subject.name}. {each}" for each in proof.untested))
-    return Drill(subject, home, spares, untried, examination, tuple(costs), (*gaps, NO_CRASH), warnings)
+    return Drill(subject, home, spares, untried, examination, costs, (*gaps, NO_CRASH), warnings, risks_of(found))
 
 
 def check_ready(target: Target, state: ClusterState, subject: DrilledService) -> str:
@@ -134,16 +135,16 @@ def not_allowed(subject: DrilledService, node: str) -> str:
     return f"the cluster would not move it there. To see why:  crm why {subject.name} {node}"
 
 
-def _costs(target: Target, state: ClusterState, subject: DrilledService, spares: Sequence[str]) -> Iterator[str]:
+def _costs(target: Target, state: ClusterState, subject: DrilledService, spares: Sequence[str]) -> Iterator[Cost]:
     for node in spares:
         wish = lease.working(state, subject, node) or Lease(subject, node)
         found = review(Edit(wish.assume, subject.pieces), target, thorough=True)
         if found.plan is not None and found.plan.fenced:
             raise refusal(f"no drill of {subject.name} now: {listed(found.plan.fenced)} would be fenced")
-        yield from (each.text for each in found.costs(_COSTS))
+        yield from found.costs(_COSTS | NAMED - {Kind.DATA})  # A drill waits for the standby.
         for data, _ in catching_up.successors(state.cib, wish.assume):
-            yield from databases.long_writes(target, state.cib, data.clone.id)
+            yield from (Cost(Kind.LONG_WRITE, each) for each in databases.long_writes(target, state.cib, data.clone.id))
     leaves = subject.leaves(state)
     fatal = (leaf for leaf in leaves if any(op.name != "stop" and op.xml.get("on-fail") == "fence" for op in leaf.ops))
     if names := list(dict.fromkeys(leaf.config_id for leaf in fatal)):
-        yield f"A spare on which {listed(names)} fails is fenced, because of on-fail=fence."
+        yield Cost(Kind.OTHERS, f"A spare on which {listed(names)} fails is fenced, because of on-fail=fence.")

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from lxml.etree import _Element
 
-from crm.admin.commands.risks import Risk
+from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.target import Target
 from crm.health.proof import Grade, worst
@@ -92,6 +92,8 @@ class Work:
     """A person at a terminal can take it instead. A script goes on."""
     risks: tuple[Risk, ...] = ()
     """Ways to lose data or to run something twice. The user has to accept each by its name."""
+    meant: tuple[RiskCode, ...] = ()
+    """Risks of the `edit` that need no name, because the command has no other meaning than to accept them."""
 
     @property
     def only_edits(self) -> bool:

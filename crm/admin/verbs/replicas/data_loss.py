@@ -144,16 +144,20 @@ def of(base: _Element, steps: Iterable[Step]) -> str:
 
     `base`: the CIB before the change.
     """
+    return " ".join(filter(None, (of_promotion(data, node) for data, node in promotions(base, steps))))
+
+
+def promotions(base: _Element, steps: Iterable[Step]) -> list[tuple[Copies, Node]]:
+    """Return the copies that these steps promote in the place of the primary, or where there is none."""
     known = [(step.what.partition(":")[0], step.where) for step in steps]
     promoted = {(what, found[1] or found[2]) for what, where in known if (found := _PROMOTED.search(where))}
     if not promoted:
-        return ""
+        return []
     ended = {what for what, where in known if _PRIMARY.match(where)}
-    texts = (
-        of_promotion(data, node)
+    return [
+        (data, node)
         for data in replicated(base)
         if data.name in ended or not any(node in data.running for node in data.primaries)
         for node in data.state.nodes
         if (data.name, node.name) in promoted
-    )
-    return " ".join(filter(None, texts))
+    ]

@@ -19,6 +19,7 @@ from lxml.etree import _Element
 from agents.common.known_agents import resource_of
 from agents.common.linux.drbd_events import Events
 from agents.storage.drbd.facts import DEVICE, Host, Order, Room, Volume, with_metadata
+from crm.admin.commands.risks import RiskCode
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.lifecycle import forget, settle
@@ -134,6 +135,7 @@ def plan(
         ),
         tuple(made.actions()),
         proof=made.prove,
+        meant=(RiskCode.REPLICA_BANNED,),  # The banned copy is replaced by a whole one.
     )
 
 

@@ -29,12 +29,19 @@ def cluster(score: int) -> xml.etree._Element:
 
 
 def by_button(cib: xml.etree._Element, lose: bool) -> None:
-    understand("crm node standby n1").run(DocumentTarget(cib), "ann", lose=lose)
+    understand("crm node standby n1").run(DocumentTarget(cib), "ann", lose=True, accept=["replica-behind"] * lose)
 
 
 def by_configuration(cib: xml.etree._Element, lose: bool) -> None:
     draft = Draft("location l datas -inf: n1\n")
-    commit(DocumentTarget(cib), cib, draft, examine(DocumentTarget(cib), cib, draft).digest, lose=lose)
+    commit(
+        DocumentTarget(cib),
+        cib,
+        draft,
+        examine(DocumentTarget(cib), cib, draft).digest,
+        lose=True,
+        accept=["replica-behind"] * lose,
+    )
 
 
 @pytest.mark.parametrize("change", [by_button, by_configuration])

@@ -69,15 +69,14 @@ def test_maintenance_says_that_services_lose_their_protection(command: str) -> N
 @pytest.mark.parametrize(
     "command", ["configure property stonith-enabled=false", "configure set o.stonith-enabled false"]
 )
-def test_no_button_removes_a_safeguard_that_is_in_use(command: str) -> None:
+def test_a_button_removes_a_safeguard_that_is_in_use_only_by_the_name_of_the_risk(command: str) -> None:
     cib = with_a_lost_node()
     before = xml.to_text(cib)
-    with pytest.raises(ApiError, match=r"n3 is lost and may still run web.*crm --force configure") as refused:
-        warnings(command, cib)
-    assert refused.value.code == "unsafe"
-    with pytest.raises(ApiError, match="n3 is lost"):
+    with pytest.raises(ApiError, match="n3 is lost and may still run web"):
         understand(command).run(DocumentTarget(cib), "ann", lose=True)
     assert xml.to_text(cib) == before
+    understand(command).run(DocumentTarget(cib), "ann", accept=["multiple-active"])
+    assert xml.to_text(cib) != before
 
 
 class Live(DocumentTarget):

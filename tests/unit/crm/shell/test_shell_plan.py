@@ -181,13 +181,14 @@ def test_fencing_is_not_switched_off_unasked_while_a_lost_node_may_run_a_service
         state.set("crmd", "offline")
         state.set("in_ccm", "false")
         root.find("status/node_state[@uname='n1']").attrib.update(state.attrib)
-    with pytest.raises(ShellError, match=r"n1 is lost and may still run .*--force"):
+    shell.force = True
+    with pytest.raises(ShellError, match=r"(?s)n1 is lost and may still run .*--accept multiple-active"):
         changes.tell_consequences(shell, base, root)
     monkeypatch.setattr(cib_commands, "LiveSession", lambda _: Answering(base))
     monkeypatch.setattr(cib_commands.versions, "named", lambda _live, _number: root)
-    assert crm(["cib", "rollback", "3"]) == 1
+    assert crm(["cib", "rollback", "3", "--force"]) == 1
     assert "n1 is lost and may still run" in capsys.readouterr().err
-    shell.force = True
+    shell.accepted = frozenset(("multiple-active",))
     changes.tell_consequences(shell, base, root)
 
 

@@ -121,12 +121,14 @@ def test_crm_attribute_and_the_console_refuse_it_too_and_name_the_command_that_d
     document = cluster(lost="n1")
     before = xml.to_text(document)
     option = attributes.option("stonith-enabled")
-    with pytest.raises(VerbError, match=r"n1 is lost .* crm --force configure property stonith-enabled=false"):
+    with pytest.raises(
+        VerbError, match=r"n1 is lost .* crm configure property stonith-enabled=false --accept multiple-active"
+    ):
         attributes.put(Live(document), option, "false")
     assert xml.to_text(document) == before
 
     draft = Draft("property stonith-enabled=false\n")
-    assert "n1 is lost" in examine(Live(document), document, draft).errors[0]
+    assert "n1 is lost" in examine(Live(document), document, draft).risks[0].text
     assert any("may still run" in each for each in examine(Live(document), cluster(), draft).warnings)
 
     healthy = Live(cluster())

@@ -116,6 +116,10 @@ class Node:
     def happens(self, **record: Any) -> None:
         self._loop.call_soon_threadsafe(self.hub.publish, record)
 
+    def own_methods(self) -> dict[str, Any]:
+        """Return the methods that a subclass adds or replaces."""
+        return {}
+
     async def _start(self) -> None:
         server = ApiServer(self.folder / "crm.sock")
         server.guard(lambda call: access.guard(call, self.document))
@@ -152,9 +156,9 @@ class Node:
         async def start(call: Call) -> Any:
             return {"node": "n1", "host": "127.0.0.1", "port": self.port, "credentials": self._own}
 
-        for name in ("cib.query", "cib.apply", "attribute.query", "attribute.update"):
-            server.method(name, on_document)
-        for name, handler in (("status", status), ("wait", wait), ("events.query", events), (GATEWAY_START, start)):
+        methods = dict.fromkeys(("cib.query", "cib.apply", "attribute.query", "attribute.update"), on_document)
+        methods |= {"status": status, "wait": wait, "events.query": events, GATEWAY_START: start}
+        for name, handler in (methods | self.own_methods()).items():
             server.method(name, handler)
         server.subscription("events", self.hub.serve)
         await server.start()

@@ -118,13 +118,14 @@ class Live:
 
 def costs(command, live):
     found = replace(review(command, DocumentTarget(live.cib)), cluster=live)
-    return found.costs(frozenset((Kind.LEFT_BEHIND, Kind.LEFT_AT_SHUTDOWN)))
+    return found.costs(frozenset((Kind.LEFT_BEHIND, Kind.LEFT_AT_SHUTDOWN, Kind.UNOBSERVED)))
 
 
 def test_a_move_names_what_was_written_a_moment_ago():
     (cost,) = costs(Move("shop", "n2"), Live(cluster(), n1=WROTE, n2=CLEAN))
     assert "app leaves the data in /home/a/.flows behind on n1" in cost.text
-    assert cost.kind in Client.SHELL.kinds(Stance.ASKS) & Client.SHELL_IN_SCRIPT.kinds(Stance.WARNS)
+    assert cost.kind in Client.SHELL_IN_SCRIPT.kinds(Stance.BY_NAME)
+    assert cost.risk.safe == "crm protect shop --folder /home/a/.flows --source n1"
     assert not costs(Move("shop", "n2"), Live(cluster(), n1=CLEAN, n2=WROTE))
 
 
