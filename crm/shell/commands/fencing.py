@@ -19,9 +19,10 @@ from crm.shell.commandline.level import make_level
 from crm.shell.for_programs import AsJson
 from crm.shell.session import FileSession, ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.admin.commands import risks
 lazy from crm.admin.commands.nodes import Fence
 lazy from crm.forecast.review.command import review
-lazy from crm.shell import changes, fencing_setup, run_workflow
+lazy from crm.shell import changes, fencing_setup, named_risks, run_workflow
 lazy from crm.workflows.fencing import ways
 
 app = make_level("fencing", "Set up, check and test fencing, and show its history.")
@@ -140,10 +141,13 @@ def test(
         raise ShellError(f"{action!r} is no action for a test; expected reboot or off")
     running = verbs.affected(_live(shell), node)
     what = f"It runs {', '.join(running)}, which will be interrupted." if running else "It runs nothing."
-    lost = changes.grave(review(Fence(node, action), _live(shell)))
+    found = review(Fence(node, action), _live(shell))
+    named_risks.require(shell, found.risks(), force=force, asks=True)
+    lost = changes.grave(found)
     question = (f"{node} will lose its power without any warning ({action}).", what, lost, "Do it?")
     if not shell.sure(" ".join(filter(None, question)), force, cost=lost):
         return
+    risks.record(_live(shell), found.risks())
     good = True
     with Client(shell.run_dir, timeout_s=None) as patient:
         for step in verbs.rehearse(patient, node, action):
