@@ -9,6 +9,7 @@ from lxml.etree import _Element
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands import resources
 from crm.admin.commands.command import Author
+from crm.admin.commands.risks import RiskCode
 from crm.admin.commands.switchover import Switchover
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.documents import DocumentTarget
@@ -84,7 +85,7 @@ class Order:
         cost = f"{name} loses all rows that the data on {node} lack."
         if lack := data.known_lack(data.state.nodes_by_name[node.lower()]):
             cost = f"{node} {lack.text}. {name} loses all writes that it lacks."
-        return replace(work, questions=(cost,), edit=start, proof=prove)
+        return replace(work, questions=(cost,), edit=start, proof=prove, meant=(RiskCode.REPLICA_BEHIND,))
 
     def cancel(self, target: Target, configuration: Configuration) -> Work:
         data = databases.restorable(state_in(configuration.base), self.resource)
