@@ -62,7 +62,7 @@ def move_with_all(hosts: Hosts, stranger: Stranger, *keys: str) -> None:
     wait_for(lambda: {each["code"] for each in stranger.findings(hosts)} <= {"store-in-mirror"}, "no findings", 120)
 
 
-def test_jobs_and_short_processes_are_observed_and_a_drill_tells_what_it_has_left(hosts: Hosts) -> None:
+def test_jobs_and_short_processes_are_observed_and_a_drill_does_not_leave_their_data(hosts: Hosts) -> None:
     hosts.everywhere(_JOBS)
     hosts.sh("n1", "systemctl start tally tally-sum.timer; crm --force protect tally tally-sum.timer")
 
@@ -70,10 +70,12 @@ def test_jobs_and_short_processes_are_observed_and_a_drill_tells_what_it_has_lef
         return {each["item"] for each in findings(hosts, ("tally",)) if each["code"] == "state-left-behind"}
 
     wait_for(lambda: places() == {"/etc/tally.last", "/srv/sums", "/var/log/tally/days"}, "the places", 120)
-    drill = hosts.sh("n1", "crm --force drill tally", 1)
-    assert "The data in /var/log/tally/days have not followed tally.service. It has left files there on n2." in drill
-    assert "behind on n1" in hosts.sh("n1", "crm --preview node standby n1")
+    for command in ("--force drill tally", "--force node standby n1", "--preview node standby n1"):
+        refusal = hosts.sh("n1", f"crm {command}", 1)
+        assert "behind on n1" in refusal and f"crm {command} --accept state-left-behind" in refusal
 
+    hosts.sh("n1", "crm --force drill tally --accept state-left-behind", None)
+    assert "/var/log/tally/days" in hosts.sh("n1", "crm cluster accept")
     for each in findings(hosts, ("tally",)):
         hosts.sh("n1", f"crm cluster accept {each['id']}")
     assert "behind" not in hosts.sh("n1", "crm --force drill tally")

@@ -238,7 +238,7 @@ def test_a_dropped_standby_is_promoted_only_by_a_take_over_which_keeps_the_other
     assert [each.progress for each in debian.standbys(standby)] == ["behind"]
     debian.until(standby, f"grep -q 'standbys= ' {debian.data}.vigil/notes.json")
     debian.ask("crash", node=primary)
-    debian.crm(standby, "--force", "resource", "move", "dbs", standby, "--promoted", check=False)
+    debian.run(standby, f"crm --force --accept replica-behind resource move dbs {standby} --promoted")
     debian.until(standby, f"crm why dbs | grep -q 'only the data of {primary} may be promoted'")
     # Even the record from before the drop does not help, as after a restored backup.
     debian.on(standby, f"crm_attribute -n db-copies -v '{old}'")

@@ -91,10 +91,11 @@ def test_a_folder_that_was_emptied_during_a_stop_does_not_serve(shop: Shop) -> N
 @pytest.mark.extended
 def test_an_old_copy_serves_only_when_it_is_chosen(shop: Shop) -> None:
     primary, spare = shop.roles()
-    crm = "crm --force -w node"
+    crm = "crm --force --accept replica-behind -w node"
     shop.sh(
         primary,
-        f"{crm} standby {spare}; touch /srv/shop/alone; {crm} standby {primary}; crm --force node online {spare}",
+        f"{crm} standby {spare}; touch /srv/shop/alone; {crm} standby {primary}; "
+        f"crm --force --accept replica-behind node online {spare}",
         None,
     )
     shop.until(spare, "crm why shop | grep 'no copy may serve'")

@@ -67,7 +67,7 @@ class TestPostgresql(Database):
         snapshots.put_back(site, standby, only_data=True)
         site.heal()
         site.lab.wait_formed()
-        sh(site.lab, primary, "crm --force configure property maintenance-mode=false")
+        sh(site.lab, primary, "crm --force --accept replica-behind configure property maintenance-mode=false")
         survives(site, "recovered")
         sh(site.lab, primary, "crm --force configure delete best")
 
