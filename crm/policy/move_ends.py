@@ -22,6 +22,7 @@ from typing import Final, Protocol
 
 from crm.cib.records import passing_moves
 from crm.cib.records.passing_moves import PassingMove
+from crm.policy.history.fencing import container_of
 from crm.policy.model import Assignment, Bundle, Clone, ClusterState, Node, Primitive, Resource, Role
 from crm.policy.related import related
 from crm.policy.render.summary import Summary
@@ -198,9 +199,9 @@ def _parts(rsc: Resource) -> list[tuple[Primitive, Primitive]]:
 
 def _machine(node: Node) -> Node:
     """Return the host of a bundle's container. Any other node is its own machine."""
-    launcher = node.connection.launcher if node.connection is not None else None
-    in_bundle = launcher is not None and isinstance(launcher.outermost, Bundle)
-    return launcher.active_nodes[0] if in_bundle and launcher is not None and launcher.active_nodes else node
+    container = container_of(node)
+    hosts = container.active_nodes if container is not None and isinstance(container.outermost, Bundle) else ()
+    return next(iter(hosts), node)
 
 
 def _served(decision: Decision, names: Collection[str]) -> set[tuple[str, bool]]:

@@ -39,7 +39,11 @@ def left(paper: Paper) -> list[str]:
     ("stickiness", "more", "reason"),
     [
         (1, "", ""),
-        (0, "primitive load ocf:vigil:Dummy\nlocation busy load 100: n2", "it has no resource-stickiness"),
+        (
+            0,
+            "primitive load ocf:vigil:Dummy meta priority=9\nlocation busy load 100: n2",
+            "it has no resource-stickiness",
+        ),
         (1, "location home web 100: n1", "home prefers n1"),
     ],
 )
