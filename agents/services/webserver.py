@@ -20,9 +20,7 @@ import sys
 import time
 lazy from typing import Final, NoReturn
 
-from agents.common.process.waiting import wait_until
-
-OK: Final = 0  # `Final` is never evaluated, because annotations stay text.
+OK: Final = 0  # Nobody reads the annotations, so `typing` is never loaded.
 ERROR: Final = 1
 UNIMPLEMENTED: Final = 3
 NOT_CONFIGURED: Final = 6
@@ -243,7 +241,12 @@ def _end(settings: Settings, pid: int, number: int, patience_s: float) -> bool:
         os.kill(pid, number)
     except ProcessLookupError:
         return True
-    return wait_until(lambda: running_pid(settings) != pid, patience_s, LOOK_S)
+    deadline = time.monotonic() + patience_s
+    while running_pid(settings) == pid:
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(LOOK_S)
+    return True
 
 
 def fetch(settings: Settings) -> bytes:

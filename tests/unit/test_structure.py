@@ -100,6 +100,11 @@ def test_a_name_below_one_of_our_packages_is_that_of_a_present_module(named):
     assert [name for name in others if name.count(".") > 1 and name.rpartition(".")[0] not in MODULES] == []
 
 
+@pytest.mark.parametrize("file", ["services/webserver.py", "common/net/garp.py", "storage/mirror/transfer/rsh.py"])
+def test_a_file_that_runs_without_site_packages_imports_none_of_ours(file):
+    assert re.findall(r"(?m)^.*\b(?:from|import) agents\b.*", (CODE_ROOT / "agents" / file).read_text("utf-8")) == []
+
+
 def test_each_file_that_a_shell_agent_loads_exists():
     agents = CODE_ROOT / "agents"
     scripts = [*agents.glob("ocf/*"), *agents.glob("alerts/*"), *agents.glob("common/shell/*.sh")]
@@ -129,6 +134,7 @@ OWN_DEADLINES = {
     "agents.common.process.waiting": "It is the one loop.",
     "agents.sdk.contract": "It runs in Python 3.9, with few modules.",
     "agents.sdk.daemon": "Likewise.",
+    "agents.services.webserver": "It runs as a file, with only the standard library.",
     "agents.network.probe_port": "It runs for ever.",
     "agents.network.routing.address": "Likewise.",
     "agents.services.compose.keeper": "Likewise.",
